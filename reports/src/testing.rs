@@ -366,7 +366,7 @@ fn add_trace_of_wrong_values(setup: &Setup, outcome: &mut RunOutcome) {
     if outcome.violations().iter().all(|violation| !of_values.contains(&violation.invariant())) {
         return;
     }
-    let setup = setup.clone().recording(|record| record.trusts_subprocesses = true);
+    let setup = setup.clone().recording(|record| record.skips_repetitions = true);
     let (traced, _) = panics::capture_panics(|| {
         let mut traced = record_lineage::traced(setup.clone()).run();
         record_lineage::complete_trace(&setup, &mut traced);

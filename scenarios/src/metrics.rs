@@ -112,8 +112,8 @@ pub(crate) struct Metrics {
     /// Offsets committed at the broker, if the job commits them there.
     committed: Vec<u64>,
     pending_offsets: SortedMap<CheckpointId, Vec<u64>>,
-    /// Source offsets of retained checkpoints.
-    retained: Retention<Vec<u64>>,
+    /// Source offsets and trigger times of retained checkpoints.
+    retained: Retention<(Vec<u64>, Instant)>,
     records_read: u64,
     /// Number of tuples executed by bolts and sinks.
     hops: u64,
@@ -129,6 +129,8 @@ pub(crate) struct Metrics {
     latency: Histogram,
     checkpoint_time: Histogram,
     last_checkpoint_time: Span,
+    /// The greatest age of a checkpoint at a restart from it. The job's start counts as one.
+    pub(crate) oldest_restore: Span,
     empty_checkpoint_time: Span,
     pub(crate) checkpoints: CheckpointFacts,
     /// The checkpoints in progress.
@@ -206,6 +208,7 @@ impl Metrics {
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
             last_checkpoint_time: Span::ZERO,
+            oldest_restore: Span::ZERO,
             empty_checkpoint_time: Span::ZERO,
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
@@ -510,10 +513,12 @@ impl Metrics {
                 self.first_outputs.on_restart();
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
-                match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
-                    Some(positions) => self.positions.clone_from(positions),
-                    None => self.positions.clone_from(&self.committed),
-                }
+                let (positions, triggered) = match restore.and_then(|id| self.retained.get(id)) {
+                    Some((positions, triggered)) => (positions, *triggered),
+                    None => (&self.committed, Instant::ZERO),
+                };
+                self.positions.clone_from(positions);
+                self.oldest_restore = self.oldest_restore.max(now.since(triggered));
                 for task in protocols.generations.spared.tasks(generation) {
                     self.on_task_continued(task);
                 }
@@ -529,7 +534,9 @@ impl Metrics {
                 (self.aborted, self.suspicions, self.restarted) = Default::default();
                 self.checkpoints.savepoints += u64::from(kind.is_savepoint());
                 if let Some(positions) = self.pending_offsets.remove(&checkpoint) {
-                    self.retained.push(checkpoint, kind, positions);
+                    let tracked = protocols.checkpoints.get(checkpoint);
+                    let triggered = tracked.map_or(now, |tracked| tracked.triggered);
+                    self.retained.push(checkpoint, kind, (positions, triggered));
                 }
                 self.pending_offsets.retain(|id, _| *id > checkpoint);
                 self.checkpoints.last_bytes = bytes;
@@ -606,7 +613,7 @@ impl Metrics {
         self.max_offsets.clone_from(&positions);
         self.positions.clone_from(&positions);
         self.lag = None;
-        self.retained.push(savepoint, CheckpointKind::Savepoint, positions);
+        self.retained.push(savepoint, CheckpointKind::Savepoint, (positions, Instant::ZERO));
     }
 
     /// Continues the previous deployment's measurements.

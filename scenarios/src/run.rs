@@ -136,7 +136,7 @@ impl Run {
             || setup.scenario.reference_runs
             || setup.upstream.is_some()
             || setup.has_faults()
-            || repetition::has_rust_code(&setup) && !setup.record.trusts_subprocesses)
+            || repetition::has_rust_code(&setup) && !setup.record.skips_repetitions)
             .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let baseline_at = match setup.scenario.reference_runs {

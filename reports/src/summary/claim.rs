@@ -294,6 +294,9 @@ impl Report<'_> {
         let RunOutcome { flow, warnings, results, duplicates, .. } = self.outcome;
         let mut caveats = Vec::from_iter(self.earlier_failures());
         caveats.extend(self.missing_comparison().map(String::from));
+        if self.outcome.skipped(CheckKind::StateInFields).is_some() {
+            caveats.push("state in fields was not checked".into());
+        }
         let unknown = self.scenario.why_no_batch_result();
         caveats.extend(unknown.map(|why| format!("not compared with the batch result: {why}")));
         let unaudited = self.outcome.unaudited_sinks().into_iter();

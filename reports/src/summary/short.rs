@@ -137,6 +137,8 @@ impl Report<'_> {
         let mut notes = Vec::from_iter(warnings.map(|text| (NoteKind::Warning, text)));
         notes.extend(self.assumption_notes());
         notes.extend(uncompared.map(|why| (NoteKind::Skipped, names.skip_reason(why))));
+        let fields = names.unchecked_fields(outcome).filter(|_| outcome.verdict == Verdict::Passed);
+        notes.extend(fields.map(|text| (NoteKind::Skipped, text)));
         notes
             .extend(left_out.map(|input| (NoteKind::LeftOut, self.scenario.describe_input(input))));
         notes.extend(errors.map(|error| (NoteKind::Error, self.describe_error(error))));

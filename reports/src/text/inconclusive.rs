@@ -13,7 +13,7 @@ use stormglass_scenarios::outcome::{
     CodeFailure, InconclusiveReason, OutsideFault, Overload, RunOutcome, Verdict, Why,
 };
 use stormglass_sim::fault::DataLossKind;
-use stormglass_verdict::checks::{Skipped, Warning};
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::FindingTopology;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
@@ -113,6 +113,7 @@ impl Names<'_> {
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
+        let fields = self.unchecked_fields(outcome).map(|text| ("fields-unchecked", text));
         let assumed = outcome.assumptions.iter().map(|assumed| self.assumption(assumed));
         let allowed = outcome.deviations().map(|deviation| {
             let cause = deviation.cause.name();
@@ -127,9 +128,16 @@ impl Names<'_> {
             .record_outcomes
             .harms()
             .map(|record_outcome| ("data-lost", record_outcomes::describe(record_outcome)));
-        let limits = uncompared.into_iter().chain(allowed).chain(harms).chain(assumed);
+        let limits =
+            uncompared.into_iter().chain(fields).chain(allowed).chain(harms).chain(assumed);
         let named = job_messages.chain(limits.filter(|_| outcome.verdict == Verdict::Passed));
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
+    }
+
+    /// Explains why state in the fields of bolts was not looked for, if a run needed that.
+    pub fn unchecked_fields(&self, outcome: &RunOutcome) -> Option<String> {
+        let why = self.skip_reason(outcome.skipped(CheckKind::StateInFields)?);
+        Some(format!("state in a field would go undetected: {why}"))
     }
 
     /// Returns the name of an assumption, and its sentence.

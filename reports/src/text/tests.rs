@@ -766,6 +766,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::UsesClock,
         Skipped::FailsInOtherOrder { error: UserText("too large".to_string()) },
         Skipped::NeedsCluster { component: name("enrich") },
+        Skipped::DrawsDiffer { bolt: name("sample") },
         Skipped::InputRemoved,
         Skipped::Upgraded,
         Skipped::LargeInput { records: 2_000 },

@@ -141,8 +141,8 @@ pub struct RecordOptions {
     pub recovery_time: bool,
     /// Panics if a run without planted bugs violates an identity. Our own tests set it.
     pub asserts_identities: bool,
-    /// Skips the checks that subprocesses, their rows and a failed run are reproducible.
-    pub trusts_subprocesses: bool,
+    /// Skips the repetitions that check whether subprocesses and a failed run are reproducible.
+    pub skips_repetitions: bool,
     /// Leaves out [`Setup::file_digest`], which reads the whole input again. A case needs it.
     pub omits_file_digest: bool,
 }

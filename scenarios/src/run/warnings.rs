@@ -34,11 +34,11 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
 use super::cluster::SimulatedCluster;
-use super::inspect::repetition;
+use super::inspect::{fields, repetition};
 use super::setup::{Setup, Upstream, table_input};
 use super::termination::Progress;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
-use crate::outcome::{DEAD_LETTERS, RunOutcome};
+use crate::outcome::{DEAD_LETTERS, RestartFacts, RunOutcome};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
@@ -67,10 +67,20 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
 }
 
 /// Warns of the shortest time to live of a Rust bolt if a restart has delayed records for as long:
-/// by its recovery, and by the interval before it, which is replayed. A script has a hazard for it.
-fn outlasted_ttl(setup: &Setup, outcome: &RunOutcome) -> Option<Warning> {
-    let recoveries = outcome.restarts.iter().map(|restart| restart.downtime() + restart.replay);
-    let delay = recoveries.max()? + setup.scenario.checkpoint.interval;
+/// by its recovery, and by the time before it that is replayed. A script has a hazard for it.
+fn outlasted_ttl(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Warning> {
+    let (setup, recovery) = (&cluster.setup, cluster.setup.scenario.recovery);
+    let delay = |restart: &RestartFacts| {
+        let until_restore = if recovery.takes_checkpoints() {
+            cluster.world.watcher().metrics.oldest_restore
+        } else if recovery.takes_snapshots() || recovery.uses_changelogs() {
+            setup.scenario.checkpoint.interval + restart.detection + restart.rescheduling
+        } else {
+            restart.detection + restart.rescheduling
+        };
+        until_restore + restart.restore + restart.replay
+    };
+    let delay = outcome.restarts.iter().map(delay).max()?;
     let bolts = setup.topology.components().iter();
     let cells = bolts.flat_map(|bolt| bolt.cells.iter().map(move |cell| (bolt, cell)));
     let ttls = cells.filter_map(|(bolt, cell)| Some((cell.ttl?.after, bolt, cell.name)));
@@ -151,7 +161,8 @@ pub(super) fn of_run(
         warnings
             .extend(outage.map(|outage| Warning::OutageExceedsTransactions { outage, timeout }));
     }
-    warnings.extend(outlasted_ttl(setup, outcome));
+    warnings.extend(outlasted_ttl(cluster, outcome));
+    warnings.extend(fields::unchecked_best_effort(setup));
     warnings.extend(ignored_acks(setup));
     let count = cluster.world.watcher().metrics.restarts_for(Suspicion::PollIntervalExceeded);
     if let Some((service, group)) = setup.scenario.stream_groups().next()

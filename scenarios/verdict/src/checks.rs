@@ -85,7 +85,10 @@ named! {
         "a spout or bolt fails when the records are reordered: {error}",
     /// The job cannot be executed without a cluster.
     NeedsCluster { component: Name }:
-        "{component} has ticks, look-ups or external code, so state in a field goes undetected",
+        "{component} has ticks, look-ups or external code, which need a cluster",
+    /// A bolt draws more or fewer random numbers without its fields, and the job's rows differ.
+    DrawsDiffer { bolt: Name }:
+        "the rows change with the fields of {bolt}, but so does its number of random draws",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
     InputRemoved: "a queue has removed records that the job may not have read",
     /// An upgrade changed or drained the job, or discarded its state.

@@ -11,7 +11,7 @@ use crate::state::{BroadcastState, ListState, OperatorListState, ValueState};
 use crate::time::{Timing, WatermarkStrategy};
 use crate::topology::Delivery;
 use crate::topology::builder::TopologyBuilder;
-use crate::topology::stream::Declarer;
+use crate::topology::stream::{Declarer, TableAccess};
 use crate::tuple::Tuple;
 use crate::value::Value;
 
@@ -84,6 +84,19 @@ fn names_are_unique_and_a_component_has_tasks() {
             builder.sink("a", 0).shuffle("source");
         },
         "component `a`: it has 0 tasks: a component needs at least 1",
+    );
+}
+
+#[test]
+fn a_best_effort_bolt_is_refused_beside_look_ups() {
+    let looks_up = StubComponent(|declarer| _ = declarer.table(TableAccess::LookUps));
+    assert_rejected(
+        |builder| {
+            builder.bolt("filter", ONE_STREAM, 1).shuffle("source").best_effort();
+            builder.bolt("enrich", looks_up, 1).shuffle("filter");
+        },
+        "`filter` is `.best_effort()`, which cannot be verified because `enrich` uses a table: \
+         keep its data in declared state",
     );
 }
 

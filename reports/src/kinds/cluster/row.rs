@@ -23,11 +23,12 @@ use crate::text::describe_proof;
 mod tests;
 
 /// The kinds of warning that limit a pass, each with the words for the campaign's first line.
-const CAVEATS: [(&str, &str); 8] = [
+const CAVEATS: [(&str, &str); 9] = [
     ("no-rows", "in which no sink received a row"),
     ("open-rows", "checked only for correct operator restores"),
     ("untested-sink", "tested only up to the input of a sink"),
     ("untested-source", "tested only from the output of a source"),
+    ("fields-unchecked", "without a check of state in fields"),
     ("setting-assumed", "with an assumed setting"),
     ("hazard-allowed", "with an allowed hazard"),
     ("rows-differ", "with row differences that the guarantee allows"),

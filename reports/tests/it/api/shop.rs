@@ -364,13 +364,43 @@ fn a_best_effort_filter_passes_only_before_an_exact_one() {
 }
 
 #[test]
+fn a_report_says_when_the_fields_of_a_best_effort_bolt_are_not_checked() {
+    let mut salt = None;
+    let salted = move |_, cx: &mut Context<u32>| {
+        let salt = *salt.get_or_insert_with(|| cx.random() as u32);
+        cx.emit(salt);
+        Ok(())
+    };
+    let simulation = crashed(|numbers| {
+        numbers.process("work", 1, salted).configure(|bolt| _ = bolt.best_effort())
+    });
+    let page = simulation.run_without_case(0).page;
+    let words = Vec::from_iter(page.split_whitespace()).join(" ");
+    assert!(words.contains("state in fields was not checked"), "{page}");
+    assert!(words.contains("the rows change with the fields of work"), "{page}");
+
+    let settings = ["topology.sinks.publish=plain", "guarantee=at-least-once", "recovery=acking"];
+    let acking = settings.iter().fold(simulation, |all, setting| all.setting(setting));
+    let page = acking.run_without_case(0).page;
+    assert!(page.contains("`work.best_effort()` has no effect"), "{page}");
+}
+
+#[test]
 fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
-    let warns = |ttl| {
+    let warns = |ttl, faults: &[Fault]| {
         let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
-        let run = crashed(|numbers| numbers.bolt("work", 1, seen)).run_without_case(0);
+        let simulation = crashed(|numbers| numbers.bolt("work", 1, seen)).faults(faults);
+        let run = simulation.run_without_case(0);
         run.outcome.warnings.iter().any(|warning| warning.name() == "recovery-outlasts-ttl")
     };
-    assert_eq!([Span::secs(1), Span::hours(1)].map(warns), [true, false]);
+    let crash =
+        Fault { action: Action::Crash, target: Target::WorkerOf("work"), trigger: Trigger::At(70) };
+    assert!(warns(Span::secs(1), &[crash]));
+    assert!(!warns(Span::secs(5), &[crash]));
+    // No checkpoint completes for five seconds before the crash, so an old one is restored.
+    let action = Action::Pause(Span::secs(5));
+    let stall = Fault { action, target: Target::Store, trigger: Trigger::At(10) };
+    assert!(warns(Span::secs(5), &[stall, crash]));
 }
 
 #[test]

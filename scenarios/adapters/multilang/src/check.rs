@@ -94,14 +94,14 @@ fn is_rebalance(operation: &Operation) -> bool {
 fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcome) -> RunOutcome {
     // The caller passes a fork only after `check_determinism` has succeeded, so that run need not
     // check again.
-    let skips_determinism_check = setup.record.trusts_subprocesses || fork.is_some();
+    let skips_determinism_check = setup.record.skips_repetitions || fork.is_some();
     let mut setup =
         setup.clone().without_faults().recording(|record| record.rows = RowRecording::All);
     Arc::make_mut(&mut setup.scenario).thresholds.clear();
     setup.plan.operations.retain(|spec| !is_rebalance(&spec.operation));
     setup.plan.forks = Vec::from_iter(fork);
     setup.bugs = Vec::new();
-    setup.record.trusts_subprocesses = skips_determinism_check;
+    setup.record.skips_repetitions = skips_determinism_check;
     let fault_free = setup.run();
     outcome.subprocesses.add_run(&fault_free.subprocesses);
     fault_free
@@ -123,7 +123,7 @@ fn check_determinism(
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
 ) -> Result<(), InconclusiveReason> {
-    if setup.record.trusts_subprocesses {
+    if setup.record.skips_repetitions {
         return Ok(());
     }
     for component in setup.topology.externals() {
@@ -317,7 +317,7 @@ fn compare_rows(
         {
             continue;
         }
-        if other_delays.is_none() && !setup.record.trusts_subprocesses {
+        if other_delays.is_none() && !setup.record.skips_repetitions {
             check_determinism(setup, outcome, |_| SecondRun::Whole)?;
             let fork = Fork { at: Instant::ZERO, n: 1 };
             other_delays = Some(run_without_faults(setup, Some(fork), outcome));

@@ -13,9 +13,10 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::sorted::ColdSort;
-use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText};
 
 use super::repetition;
@@ -31,7 +32,8 @@ const LAST_TIMERS: i64 = 60_000;
 /// Reports the first bolt whose fields change the output, if the run can have lost them unnoticed.
 pub(crate) fn check(cluster: &mut SimulatedCluster, has_faults: bool) {
     let (setup, checkers) = (&*cluster.setup, &cluster.world.watcher().checkers);
-    if !must_keep_state(setup) || !checkers.violations().is_empty() {
+    let applies = must_keep_state(setup) && repetition::has_rust_code(setup);
+    if !applies || !checkers.violations().is_empty() {
         return;
     }
     let is_redeployed = setup.old_run().is_some();
@@ -53,13 +55,19 @@ pub(crate) fn check(cluster: &mut SimulatedCluster, has_faults: bool) {
     checkers.record_check(CheckKind::StateInFields, result.map(drop));
 }
 
+/// Warns of a best-effort bolt in a job whose fields nothing checks.
+pub(crate) fn unchecked_best_effort(setup: &Setup) -> Option<Warning> {
+    let bolt = setup.topology.components().iter().find(|bolt| bolt.is_best_effort)?;
+    (!must_keep_state(setup)).then(|| Warning::SettingInapplicable {
+        setting: Name(format!("{}.best_effort()", bolt.name)),
+        condition: Name("a recovery that restores state, at least once".into()),
+    })
+}
+
 fn must_keep_state(setup: &Setup) -> bool {
     // These two restore no state, and a replay fills the fields again.
-    let restores_state =
-        !matches!(setup.scenario.recovery, RecoveryMechanism::Acking | RecoveryMechanism::Replay);
-    restores_state
+    !matches!(setup.scenario.recovery, RecoveryMechanism::Acking | RecoveryMechanism::Replay)
         && setup.scenario.guarantee != Guarantee::AtMostOnce
-        && repetition::has_rust_code(setup)
 }
 
 /// Returns the first of the bolts whose fields change the rows, and the record that shows it.
@@ -78,20 +86,21 @@ fn first_with_state<'a>(
         match first_difference(setup, bolt) {
             Ok(Some(root)) => return Ok(Some((bolt, root))),
             Ok(None) => {}
-            Err(error) => result = Err(Skipped::FailsInOtherOrder { error: UserText(error.0) }),
+            Err(why) => result = Err(why),
         }
     }
     result
 }
 
-/// A bolt that acks by hand may hold tuples in its fields, because they are replayed.
+/// A bolt that acks by hand may hold tuples in its fields, because they are replayed. A subprocess
+/// has its own checks.
 fn is_suspect(component: &Component) -> bool {
     let ComponentKind::Bolt(bolt) = &component.kind else { return false };
-    bolt.may_keep_state_in_fields() && !component.manual_ack
+    bolt.may_keep_state_in_fields() && !component.manual_ack && !component.is_external
 }
 
 /// Returns the record after which the rows differ, or the last one if only timers show it.
-fn first_difference(setup: &Setup, bolt: &Component) -> Outcome<Option<Root>> {
+fn first_difference(setup: &Setup, bolt: &Component) -> Result<Option<Root>, Skipped> {
     let mut pair = Pair { bolt, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
     let records = records_by_arrival(&setup.topology, &setup.log);
     let clock = |record: &Record| (record.arrival.nanos() / 1_000_000) as i64;
@@ -123,14 +132,20 @@ struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    fn differs_after(&mut self, step: &dyn Fn(&mut TopologyHarness) -> Outcome) -> Outcome<bool> {
+    fn differs_after(
+        &mut self,
+        step: &dyn Fn(&mut TopologyHarness) -> Outcome,
+    ) -> Result<bool, Skipped> {
         let [kept, lost] = &mut self.jobs;
         lost.reset_fields(self.bolt.id);
-        step(kept)?;
+        step(kept).map_err(|error| Skipped::FailsInOtherOrder { error: UserText(error.0) })?;
         let has_failed = step(lost).is_err();
+        let differs = kept.take_published() != lost.take_published() || has_failed;
         // A cache may draw a random number when it is filled, which shifts all later ones.
-        let has_same_draws = kept.random_draws(self.bolt.id) == lost.random_draws(self.bolt.id);
-        Ok((kept.take_published() != lost.take_published() || has_failed) && has_same_draws)
+        if differs && kept.random_draws(self.bolt.id) != lost.random_draws(self.bolt.id) {
+            return Err(Skipped::DrawsDiffer { bolt: component_name(self.bolt) });
+        }
+        Ok(differs)
     }
 }
 

@@ -26,11 +26,11 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     let is_of_oracle = matches!(first.finding, Finding::StateInField { .. })
         || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
             .contains(&first.invariant());
-    if !is_of_oracle || !has_rust_code(setup) || setup.record.trusts_subprocesses {
+    if !is_of_oracle || !has_rust_code(setup) || setup.record.skips_repetitions {
         return;
     }
     let repeat = || {
-        let record = RecordOptions { trusts_subprocesses: true, ..RecordOptions::default() };
+        let record = RecordOptions { skips_repetitions: true, ..RecordOptions::default() };
         let again = Setup { record, fail_fast: true, ..setup.clone() }.run();
         (again.digest, again.violations().to_vec())
     };

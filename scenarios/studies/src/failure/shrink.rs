@@ -278,7 +278,7 @@ impl CandidateRunner<'_> {
     fn first_violation(&self, setup: Setup) -> Option<Violation> {
         // A plan that does not fit a smaller cluster may make the run panic.
         let violation = catch_unwind(AssertUnwindSafe(|| {
-            Run::new(setup.recording(|record| record.trusts_subprocesses = true)).first_violation()
+            Run::new(setup.recording(|record| record.skips_repetitions = true)).first_violation()
         }));
         violation.ok().flatten()
     }
