@@ -131,6 +131,7 @@ pub(crate) struct Metrics {
     last_checkpoint_time: Span,
     /// The greatest age of a checkpoint at a restart from it. The job's start counts as one.
     pub(crate) oldest_restore: Span,
+    first_grant: Option<Instant>,
     empty_checkpoint_time: Span,
     pub(crate) checkpoints: CheckpointFacts,
     /// The checkpoints in progress.
@@ -209,6 +210,7 @@ impl Metrics {
             checkpoint_time: Histogram::default(),
             last_checkpoint_time: Span::ZERO,
             oldest_restore: Span::ZERO,
+            first_grant: None,
             empty_checkpoint_time: Span::ZERO,
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
@@ -513,9 +515,10 @@ impl Metrics {
                 self.first_outputs.on_restart();
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
+                let start = *self.first_grant.get_or_insert(now);
                 let (positions, triggered) = match restore.and_then(|id| self.retained.get(id)) {
                     Some((positions, triggered)) => (positions, *triggered),
-                    None => (&self.committed, Instant::ZERO),
+                    None => (&self.committed, start),
                 };
                 self.positions.clone_from(positions);
                 self.oldest_restore = self.oldest_restore.max(now.since(triggered));
@@ -605,15 +608,20 @@ impl Metrics {
         }
     }
 
-    /// Starts from the source offsets of a savepoint.
-    pub(crate) fn inherit(&mut self, savepoint: CheckpointId, positions: Vec<u64>) {
+    /// Starts from the source offsets of a savepoint, whose job has stopped at `stopped`.
+    pub(crate) fn inherit(
+        &mut self,
+        savepoint: CheckpointId,
+        positions: Vec<u64>,
+        stopped: Instant,
+    ) {
         assert_eq!(positions.len(), self.start_offsets.len(), "one per spout and partition");
         self.initial_offset_sum = positions.iter().sum();
         self.deployed_offset_sum = self.initial_offset_sum;
         self.max_offsets.clone_from(&positions);
         self.positions.clone_from(&positions);
         self.lag = None;
-        self.retained.push(savepoint, CheckpointKind::Savepoint, (positions, Instant::ZERO));
+        self.retained.push(savepoint, CheckpointKind::Savepoint, (positions, stopped));
     }
 
     /// Continues the previous deployment's measurements.

@@ -29,9 +29,23 @@ fault = [{ at = "20%..80%", crash = { who = "worker" } }]
 chaos = [{ systems = {} }]
 "#;
 
-/// Heartbeat settings that keep runs short, unless a profile or a consumer group has its own.
-const FAST_HEARTBEATS: &str =
-    "cluster = { heartbeat-interval = \"250ms\", heartbeat-timeout = \"1s\" }\n";
+fn default_text(name: &str) -> String {
+    format!("name = {name:?}\ntopology.name = {name:?}{DEFAULTS}")
+}
+
+/// Returns the keys that keep a run short, as far as they apply to the scenario. A profile and a
+/// consumer group have their own heartbeats.
+fn short_intervals(scenario: &Scenario) -> String {
+    let mut keys = String::new();
+    if scenario.cluster.profile == Profile::Catalog && scenario.stream_groups().count() == 0 {
+        keys += "cluster = { heartbeat-interval = \"250ms\", heartbeat-timeout = \"1s\" }\n";
+    }
+    if scenario.recovery.takes_snapshots() {
+        let interval = Cluster::default().checkpoint_interval.print();
+        keys += &format!("checkpoint.interval = \"{interval}\"\n");
+    }
+    keys
+}
 
 /// The size and the pace of a simulated cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,14 +156,13 @@ impl Simulation {
     #[track_caller]
     pub fn new(topology: TopologyBuilder) -> Simulation {
         let name = topology.name().to_string();
-        let text = format!("name = {name:?}\ntopology.name = {name:?}{DEFAULTS}");
-        let scenario = or_panic(Scenario::parse(&text, &name));
+        let scenario = or_panic(Scenario::parse(&default_text(&name), &name));
         let registry = Registry::default().with_topology(topology);
         let simulation = Simulation::of(&name, scenario, Files::Folder(".".into()), registry);
         // Several tests can simulate one topology.
         let folder = Path::new(RUNS_FOLDER).join(test_name().replace("::", "-"));
         Simulation { owns_topology: true, ..simulation.cases_into(folder) }
-            .cluster(Cluster::default())
+            .machines(Cluster::default())
     }
 
     /// Sets the input. The records arrive at even intervals, the last one after about eight
@@ -193,9 +206,14 @@ impl Simulation {
     #[must_use]
     #[track_caller]
     pub fn cluster(self, cluster: Cluster) -> Simulation {
+        self.machines(cluster)
+            .setting(&format!("checkpoint.interval={}", cluster.checkpoint_interval.print()))
+    }
+
+    #[track_caller]
+    fn machines(self, cluster: Cluster) -> Simulation {
         self.setting(&format!("cluster.workers={}", cluster.workers))
             .setting(&format!("cluster.coordinators={}", cluster.coordinators))
-            .setting(&format!("checkpoint.interval={}", cluster.checkpoint_interval.print()))
     }
 
     /// Replaces all faults.
@@ -229,19 +247,13 @@ impl Simulation {
         let parse = |text: &str| {
             Scenario::parse_job(text, origin.source(), &settings, &read, &self.registry)
         };
-        let has_own_heartbeats = |scenario: &Scenario| {
-            scenario.cluster.profile != Profile::Catalog || scenario.stream_groups().count() > 0
-        };
-        let changed = match self.owns_topology {
-            true => {
-                let text = text.trim_end_matches(FAST_HEARTBEATS);
-                let plain = parse(text);
-                match has_own_heartbeats(plain.as_ref().unwrap_or(&self.scenario)) {
-                    true => plain,
-                    false => parse(&format!("{text}{FAST_HEARTBEATS}")),
-                }
-            }
-            false => parse(text),
+        let changed = if self.owns_topology {
+            // The settings decide which intervals apply, so a first pass goes without them.
+            let text = default_text(&self.name);
+            let intervals = short_intervals(parse(&text).as_ref().unwrap_or(&self.scenario));
+            parse(&(text + &intervals))
+        } else {
+            parse(text)
         };
         Simulation { scenario: Arc::new(or_panic(changed)), ..self }
     }

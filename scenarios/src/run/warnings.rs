@@ -67,20 +67,25 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
 }
 
 /// Warns of the shortest time to live of a Rust bolt if a restart has delayed records for as long:
-/// by its recovery, and by the time before it that is replayed. A script has a hazard for it.
+/// by its recovery and the time before it that is replayed, or by the downtime of an upgrade. A
+/// script has a hazard for it.
 fn outlasted_ttl(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Warning> {
     let (setup, recovery) = (&cluster.setup, cluster.setup.scenario.recovery);
     let delay = |restart: &RestartFacts| {
+        let outage = restart.detection + restart.rescheduling;
         let until_restore = if recovery.takes_checkpoints() {
             cluster.world.watcher().metrics.oldest_restore
-        } else if recovery.takes_snapshots() || recovery.uses_changelogs() {
-            setup.scenario.checkpoint.interval + restart.detection + restart.rescheduling
+        } else if recovery.takes_snapshots() {
+            setup.scenario.checkpoint.interval + outage
+        } else if recovery.uses_changelogs() {
+            setup.scenario.changelog.commit_interval + outage
         } else {
-            restart.detection + restart.rescheduling
+            outage
         };
         until_restore + restart.restore + restart.replay
     };
-    let delay = outcome.restarts.iter().map(delay).max()?;
+    let upgrade = setup.old_run().map(|old| old.facts.at.since(old.facts.stopped_at));
+    let delay = outcome.restarts.iter().map(delay).chain(upgrade).max()?;
     let bolts = setup.topology.components().iter();
     let cells = bolts.flat_map(|bolt| bolt.cells.iter().map(move |cell| (bolt, cell)));
     let ttls = cells.filter_map(|(bolt, cell)| Some((cell.ttl?.after, bolt, cell.name)));

@@ -358,9 +358,50 @@ fn a_best_effort_filter_passes_only_before_an_exact_one() {
     for recovery in ["checkpoints", "changelog"] {
         let passed = run(true, true, recovery);
         assert!(passed.summary() == "passed" && passed.checked(CheckKind::StateInFields));
+        assert_eq!(passed.warnings, [], "no default of a test is reported as unused");
         assert_eq!(run(true, false, recovery).summary(), "failed (repeatable)");
     }
     assert_eq!(run(false, true, "checkpoints").summary(), "failed (repeatable)");
+}
+
+#[test]
+fn two_filters_in_fields_do_not_cover_for_each_other() {
+    let mut seen = BTreeSet::new();
+    let first_only = move |number: u32| seen.insert(number).then_some(number);
+    let simulation = crashed(|numbers| {
+        let new = numbers.flat_map("work", 1, first_only.clone());
+        let new = new.configure(|bolt| _ = bolt.best_effort());
+        new.flat_map("again", 1, first_only).configure(|bolt| _ = bolt.best_effort())
+    });
+    assert_eq!(simulation.run_without_case(0).outcome.summary(), "failed (repeatable)");
+}
+
+#[test]
+fn a_salt_in_a_field_may_change_the_order_in_which_windows_fire() {
+    let (flow, strategy) = (Dataflow::new("salted"), WatermarkStrategy::bounded(Span::secs(1)));
+    let mut turn = 0;
+    let salt = move |order: Order| {
+        turn += 1;
+        Order { id: turn % 4, ..order }
+    };
+    let window = || (Window::tumbling(Span::secs(2)), "time");
+    let cents = |orders: &[Order]| orders.iter().map(|order| order.cents).sum::<u64>();
+    flow.spout::<Order>("orders", 1)
+        .watermarks("time", strategy)
+        .map("salt", 1, salt)
+        .configure(|bolt| _ = bolt.best_effort())
+        .fields(&["merchant", "id"])
+        .window("parts", 1, window(), move |_, all| Order { cents: cents(&all), ..all[0].clone() })
+        .fields(&["merchant"])
+        .window("totals", 1, window(), move |_, all| (all[0].merchant.clone(), cents(&all)))
+        .sink("publish", 1);
+    let order = |id: u32| Order {
+        id,
+        merchant: format!("m{}", id % 3),
+        time: 100 * i64::from(id),
+        cents: 5,
+    };
+    Simulation::new(flow.finish()).input(&Vec::from_iter((0..100).map(order))).passes(0..1);
 }
 
 #[test]
@@ -387,12 +428,13 @@ fn a_report_says_when_the_fields_of_a_best_effort_bolt_are_not_checked() {
 
 #[test]
 fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
-    let warns = |ttl, faults: &[Fault]| {
+    let warns_with = |ttl, faults: &[Fault], operations: &str| {
         let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
         let simulation = crashed(|numbers| numbers.bolt("work", 1, seen)).faults(faults);
-        let run = simulation.run_without_case(0);
+        let run = simulation.setting(&format!("operation=[{operations}]")).run_without_case(0);
         run.outcome.warnings.iter().any(|warning| warning.name() == "recovery-outlasts-ttl")
     };
+    let warns = |ttl, faults: &[Fault]| warns_with(ttl, faults, "");
     let crash =
         Fault { action: Action::Crash, target: Target::WorkerOf("work"), trigger: Trigger::At(70) };
     assert!(warns(Span::secs(1), &[crash]));
@@ -401,6 +443,10 @@ fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
     let action = Action::Pause(Span::secs(5));
     let stall = Fault { action, target: Target::Store, trigger: Trigger::At(10) };
     assert!(warns(Span::secs(5), &[stall, crash]));
+
+    let upgrade = "{ at = '50%', upgrade = { downtime = '30s' } }";
+    assert!(warns_with(Span::secs(20), &[], upgrade));
+    assert!(!warns_with(Span::secs(50), &[crash], upgrade));
 }
 
 #[test]

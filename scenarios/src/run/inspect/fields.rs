@@ -3,7 +3,7 @@
 //! Under exactly-once checkpoints, the oracle compares a restarted bolt with a copy that has kept
 //! its fields. It cannot follow other mechanisms, no copy outlives a redeployment, and a bolt that
 //! is declared best-effort may differ from its copy. In those runs the job is executed twice
-//! without a cluster: once as it is, and once with a bolt that loses its fields before each record.
+//! without a cluster: once as it is, and once with bolts that lose their fields before each record.
 //! Both must publish the same rows.
 
 use stormglass_api::component::{Outcome, Record};
@@ -13,6 +13,7 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::sorted::ColdSort;
@@ -82,9 +83,10 @@ fn first_with_state<'a>(
         return Err(Skipped::NeedsCluster { component: component_name(component) });
     }
     let mut result = Ok(None);
-    for bolt in bolts {
-        match first_difference(setup, bolt) {
-            Ok(Some(root)) => return Ok(Some((bolt, root))),
+    // Each alone, to name the cause. Then all together, because one can cover for another.
+    for group in bolts.chunks(1).chain((bolts.len() > 1).then_some(bolts)) {
+        match first_difference(setup, group) {
+            Ok(Some(root)) => return Ok(Some((group[0], root))),
             Ok(None) => {}
             Err(why) => result = Err(why),
         }
@@ -100,8 +102,8 @@ fn is_suspect(component: &Component) -> bool {
 }
 
 /// Returns the record after which the rows differ, or the last one if only timers show it.
-fn first_difference(setup: &Setup, bolt: &Component) -> Result<Option<Root>, Skipped> {
-    let mut pair = Pair { bolt, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
+fn first_difference(setup: &Setup, bolts: &[&Component]) -> Result<Option<Root>, Skipped> {
+    let mut pair = Pair { bolts, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
     let records = records_by_arrival(&setup.topology, &setup.log);
     let clock = |record: &Record| (record.arrival.nanos() / 1_000_000) as i64;
     for (spout, root, record) in &records {
@@ -125,9 +127,9 @@ fn first_difference(setup: &Setup, bolt: &Component) -> Result<Option<Root>, Ski
     Ok(pair.differs_after(&end_input)?.then_some(*last))
 }
 
-/// Two executions of a job. In the second, `bolt` loses its fields before each step.
+/// Two executions of a job. In the second, `bolts` lose their fields before each step.
 struct Pair<'a> {
-    bolt: &'a Component,
+    bolts: &'a [&'a Component],
     jobs: [TopologyHarness; 2],
 }
 
@@ -137,16 +139,26 @@ impl Pair<'_> {
         step: &dyn Fn(&mut TopologyHarness) -> Outcome,
     ) -> Result<bool, Skipped> {
         let [kept, lost] = &mut self.jobs;
-        lost.reset_fields(self.bolt.id);
+        self.bolts.iter().for_each(|bolt| lost.reset_fields(bolt.id));
         step(kept).map_err(|error| Skipped::FailsInOtherOrder { error: UserText(error.0) })?;
         let has_failed = step(lost).is_err();
-        let differs = kept.take_published() != lost.take_published() || has_failed;
-        // A cache may draw a random number when it is filled, which shifts all later ones.
-        if differs && kept.random_draws(self.bolt.id) != lost.random_draws(self.bolt.id) {
-            return Err(Skipped::DrawsDiffer { bolt: component_name(self.bolt) });
+        if sorted_rows(kept) == sorted_rows(lost) && !has_failed {
+            return Ok(false);
         }
-        Ok(differs)
+        // A cache may draw a random number when it is filled, which shifts all later ones.
+        let draws = |job: &TopologyHarness, bolt: &Component| job.random_draws(bolt.id);
+        match self.bolts.iter().find(|bolt| draws(kept, bolt) != draws(lost, bolt)) {
+            Some(bolt) => Err(Skipped::DrawsDiffer { bolt: component_name(bolt) }),
+            None => Ok(true),
+        }
     }
+}
+
+/// Takes the rows of a step without their order, since timers of equal time can fire in any.
+fn sorted_rows(job: &mut TopologyHarness) -> Vec<Vec<Value>> {
+    let mut rows = job.take_published();
+    rows.cold_sort();
+    rows
 }
 
 fn records_by_arrival<'a>(
