@@ -92,11 +92,11 @@ stormglass.debug-assertions = true # Tells these two crates the profile for prin
 stormglass-harness.debug-assertions = true
 stormglass-sim.opt-level = 1
 stormglass-runner.opt-level = 1
-stormglass-api.opt-level = "z"
-stormglass-cluster.opt-level = "z"
-stormglass-engine.opt-level = "z"
-stormglass-reference.opt-level = "z"
-stormglass-scenarios.opt-level = "z""#,
+stormglass-api.opt-level = "s"
+stormglass-cluster.opt-level = "s"
+stormglass-engine.opt-level = "s"
+stormglass-reference.opt-level = "s"
+stormglass-scenarios.opt-level = "s""#,
     contents: "a topology, a scenario with faults, and a test",
     next: "cargo test                   # the first build takes minutes\n  \
            cargo run -- run --seed 7    # one run, with a report",
