@@ -129,9 +129,8 @@ pub(crate) struct Metrics {
     latency: Histogram,
     checkpoint_time: Histogram,
     last_checkpoint_time: Span,
-    /// The greatest age of a checkpoint at a restart from it. The job's start counts as one.
-    pub(crate) oldest_restore: Span,
-    first_grant: Option<Instant>,
+    /// The age of the savepoint or checkpoint of an upgrade when this job was submitted.
+    pub(crate) inherited_age: Option<Span>,
     empty_checkpoint_time: Span,
     pub(crate) checkpoints: CheckpointFacts,
     /// The checkpoints in progress.
@@ -209,8 +208,7 @@ impl Metrics {
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
             last_checkpoint_time: Span::ZERO,
-            oldest_restore: Span::ZERO,
-            first_grant: None,
+            inherited_age: None,
             empty_checkpoint_time: Span::ZERO,
             checkpoints: CheckpointFacts::default(),
             last_trigger: Instant::ZERO,
@@ -515,13 +513,10 @@ impl Metrics {
                 self.first_outputs.on_restart();
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
-                let start = *self.first_grant.get_or_insert(now);
-                let (positions, triggered) = match restore.and_then(|id| self.retained.get(id)) {
-                    Some((positions, triggered)) => (positions, *triggered),
-                    None => (&self.committed, start),
-                };
-                self.positions.clone_from(positions);
-                self.oldest_restore = self.oldest_restore.max(now.since(triggered));
+                match restore.and_then(|checkpoint| self.retained.get(checkpoint)) {
+                    Some((positions, _)) => self.positions.clone_from(positions),
+                    None => self.positions.clone_from(&self.committed),
+                }
                 for task in protocols.generations.spared.tasks(generation) {
                     self.on_task_continued(task);
                 }
@@ -575,7 +570,11 @@ impl Metrics {
         }
         self.work.on_observation(observation, &protocols.generations);
         self.account.on_observation(at, observation, &protocols.generations);
-        let offsets = SourceOffsets { highest: &self.max_offsets, current: &self.positions };
+        let offsets = SourceOffsets {
+            highest: &self.max_offsets,
+            current: &self.positions,
+            retained: &self.retained,
+        };
         self.restarts.on_observation(at, observation, &protocols.generations, offsets);
         self.leaders.on_observation(at, observation, &protocols.leadership);
         self.detection.on_observation(at, observation);
@@ -608,25 +607,24 @@ impl Metrics {
         }
     }
 
-    /// Starts from the source offsets of a savepoint, whose job has stopped at `stopped`.
-    pub(crate) fn inherit(
-        &mut self,
-        savepoint: CheckpointId,
-        positions: Vec<u64>,
-        stopped: Instant,
-    ) {
+    /// Starts from the source offsets of a savepoint.
+    pub(crate) fn inherit(&mut self, savepoint: CheckpointId, positions: Vec<u64>) {
         assert_eq!(positions.len(), self.start_offsets.len(), "one per spout and partition");
         self.initial_offset_sum = positions.iter().sum();
         self.deployed_offset_sum = self.initial_offset_sum;
         self.max_offsets.clone_from(&positions);
         self.positions.clone_from(&positions);
         self.lag = None;
-        self.retained.push(savepoint, CheckpointKind::Savepoint, (positions, stopped));
+        self.retained.push(savepoint, CheckpointKind::Savepoint, (positions, Instant::ZERO));
     }
 
     /// Continues the previous deployment's measurements.
     pub(crate) fn succeed(&mut self, old: Metrics, now: Instant) {
         self.account.succeed(&old.account, now);
+        if let Some((inherited, (_, triggered))) = self.retained.newest_mut() {
+            *triggered = old.retained.get(inherited).map_or(old.last_trigger, |(_, at)| *at);
+            self.inherited_age = Some(now.since(*triggered));
+        }
         if let Some(catch_up) = &mut self.after_upgrade {
             catch_up.start_at(now);
         }

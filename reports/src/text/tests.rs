@@ -225,6 +225,11 @@ fn every_finding_has_its_sentence() {
         },
         F::ControlStepDiffers { step: UserText("group emits another row".to_string()) },
         F::StateInField { component: counts, root },
+        F::RowsDependOnField {
+            component: counts,
+            others: Some(Name("split".into())),
+            root: Some(root),
+        },
         F::NotRepeatable { component: counts, root },
         F::RehearsalDiffers { seed: 7 },
         F::DrainIncomplete { component: sink },

@@ -18,6 +18,7 @@ use stormglass_sim::watch::Stamp;
 
 use crate::checkers::checker::RunDescription;
 use crate::outcome::{RestartFacts, RestartReason};
+use crate::protocol_state::retention::Retention;
 use crate::protocol_state::{Backlog, GenerationTracker};
 
 /// Minimum time for which the lag must be low to count as recovered. Also the minimum time after a
@@ -45,6 +46,8 @@ pub(super) struct SourceOffsets<'a> {
     pub(super) highest: &'a [u64],
     /// Offsets of the newest generation.
     pub(super) current: &'a [u64],
+    /// Offsets and trigger times of retained checkpoints.
+    pub(super) retained: &'a Retention<(Vec<u64>, Instant)>,
 }
 
 /// Tracks the restarts of a run and infers their causes.
@@ -121,6 +124,7 @@ struct Restart {
     previous_grant: Instant,
     generation: Generation,
     checkpoint: Option<CheckpointId>,
+    checkpoint_age: Option<Span>,
     granted: Instant,
     /// Number of tasks that continue.
     spared: u16,
@@ -396,6 +400,7 @@ impl RestartTracker {
                 *range = start..range.end.max(*to);
             }
         }
+        let restored = checkpoint.and_then(|checkpoint| offsets.retained.get(checkpoint));
         self.all.push(Restart {
             cause,
             fault,
@@ -403,6 +408,7 @@ impl RestartTracker {
             previous_grant,
             generation,
             checkpoint,
+            checkpoint_age: restored.map(|(_, triggered)| now.since(*triggered)),
             granted: now,
             spared: 0,
             is_running: false,
@@ -501,6 +507,7 @@ impl Restart {
             fault: self.fault,
             spared: std::num::NonZero::new(self.spared),
             checkpoint: self.checkpoint.map(|id| id.0),
+            checkpoint_age: self.checkpoint_age,
             began,
             detection: noticed.since(began),
             rescheduling: self.granted.since(noticed),

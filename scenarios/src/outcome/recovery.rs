@@ -24,6 +24,9 @@ pub struct RestartFacts {
     pub fault: Option<usize>,
     /// Id of the restored checkpoint; `None` if none was restored.
     pub checkpoint: Option<u32>,
+    /// Time from the trigger of that checkpoint until the new generation was granted.
+    #[serde(skip)]
+    pub checkpoint_age: Option<Span>,
     /// Number of tasks that continued, if only some regions restarted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spared: Option<std::num::NonZeroU16>,

@@ -53,6 +53,10 @@ impl<T> Retention<T> {
         self.retained.first().filter(|_| self.retained.len() >= self.limit).map(|(id, ..)| *id)
     }
 
+    pub(crate) fn newest_mut(&mut self) -> Option<(CheckpointId, &mut T)> {
+        self.retained.last_mut().map(|(id, _, value)| (*id, value))
+    }
+
     pub(crate) fn newest(&self) -> Option<(CheckpointId, &T)> {
         self.retained.last().map(|(id, _, value)| (*id, value))
     }

@@ -348,8 +348,7 @@ fn new_observer(
         let snapshot = savepoint.checkers_for(&description.dataflow);
         observer.checkers.inherit(log, savepoint.checkpoint(), &snapshot);
         observer.checkers.audit.auditor.inherit(&savepoint.auditor);
-        let stopped = setup.old_run().map_or(Instant::ZERO, |old| old.facts.stopped_at);
-        observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions(), stopped);
+        observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
     }
     if record.edge_cases {
         observer.checkers.audit.auditor.count_edge_cases();

@@ -70,21 +70,16 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
 /// by its recovery and the time before it that is replayed, or by the downtime of an upgrade. A
 /// script has a hazard for it.
 fn outlasted_ttl(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<Warning> {
-    let (setup, recovery) = (&cluster.setup, cluster.setup.scenario.recovery);
+    let (setup, inherited_age) = (&cluster.setup, cluster.world.watcher().metrics.inherited_age);
     let delay = |restart: &RestartFacts| {
-        let outage = restart.detection + restart.rescheduling;
-        let until_restore = if recovery.takes_checkpoints() {
-            cluster.world.watcher().metrics.oldest_restore
-        } else if recovery.takes_snapshots() {
-            setup.scenario.checkpoint.interval + outage
-        } else if recovery.uses_changelogs() {
-            setup.scenario.changelog.commit_interval + outage
-        } else {
-            outage
-        };
-        until_restore + restart.restore + restart.replay
+        let first_replayed = restart.checkpoint_age.unwrap_or(Span::ZERO) + restart.restore;
+        let last_replayed = restart.downtime() + restart.replay;
+        first_replayed.max(last_replayed)
     };
-    let upgrade = setup.old_run().map(|old| old.facts.at.since(old.facts.stopped_at));
+    let upgrade = setup.old_run().map(|old| &old.facts);
+    let upgrade =
+        upgrade.filter(|facts| !matches!(facts.from, StartFrom::Offsets | StartFrom::Nothing));
+    let upgrade = upgrade.map(|facts| inherited_age.unwrap_or(facts.at.since(facts.stopped_at)));
     let delay = outcome.restarts.iter().map(delay).chain(upgrade).max()?;
     let bolts = setup.topology.components().iter();
     let cells = bolts.flat_map(|bolt| bolt.cells.iter().map(move |cell| (bolt, cell)));

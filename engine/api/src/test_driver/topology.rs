@@ -94,6 +94,7 @@ struct SpoutState {
     /// Offset of the next record of [`TopologyHarness::record`].
     offset: u64,
     max_event_time: Option<i64>,
+    last_event_time: Option<i64>,
 }
 
 /// The state of all components of a [`TopologyHarness`], for [`TopologyHarness::restore`].
@@ -125,7 +126,12 @@ impl TopologyHarness {
             is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))
         };
         let bolts = topology.components.iter().map(bolt).collect();
-        let spout = SpoutState { partition: Value::Null, offset: 0, max_event_time: None };
+        let spout = SpoutState {
+            partition: Value::Null,
+            offset: 0,
+            max_event_time: None,
+            last_event_time: None,
+        };
         let spouts = alloc::vec![spout; topology.components.len()];
         TopologyHarness {
             sent_watermarks: alloc::vec![i64::MIN; spouts.len()],
@@ -319,6 +325,11 @@ impl TopologyHarness {
         self.spouts[usize::from(self.topology.find(spout)?.id.0)].max_event_time
     }
 
+    /// As [`TopologyHarness::max_event_time`], among the tuples of the spout's last record.
+    pub fn last_event_time(&self, spout: &str) -> Option<i64> {
+        self.spouts[usize::from(self.topology.find(spout)?.id.0)].last_event_time
+    }
+
     /// The tuples that bolts have reported with [`late`](crate::component::BoltContext::late).
     pub fn late(&self) -> Vec<&LateTuple> {
         self.bolts.iter().flatten().flat_map(|bolt| &bolt.output.late).collect()
@@ -358,7 +369,7 @@ impl TopologyHarness {
             panic!("`{spout}` is not a spout")
         };
         let state = &mut self.spouts[usize::from(component.id.0)];
-        state.offset = position.offset() + 1;
+        (state.offset, state.last_event_time) = (position.offset() + 1, None);
         let mut collector = SpoutCollector {
             task: component.first_task,
             emitted: Vec::new(),
@@ -381,8 +392,9 @@ impl TopologyHarness {
             for tuple in collector.emitted.iter().filter(|tuple| *stream == tuple.stream) {
                 let time = &tuple.values[usize::from(field)];
                 let time = time.as_int().ok_or_else(|| component.no_event_time(time))?;
-                state.max_event_time = state.max_event_time.max(Some(time));
+                state.last_event_time = state.last_event_time.max(Some(time));
             }
+            state.max_event_time = state.max_event_time.max(state.last_event_time);
         }
         let emitted = collector.emitted.into_iter().map(StreamElement::Tuple).collect();
         self.propagate(component.id, emitted)

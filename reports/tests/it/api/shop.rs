@@ -369,11 +369,69 @@ fn two_filters_in_fields_do_not_cover_for_each_other() {
     let mut seen = BTreeSet::new();
     let first_only = move |number: u32| seen.insert(number).then_some(number);
     let simulation = crashed(|numbers| {
-        let new = numbers.flat_map("work", 1, first_only.clone());
+        let offset = 0;
+        let parsed = numbers.map("parse", 1, move |number: u32| number + offset);
+        let parsed = parsed.configure(|bolt| _ = bolt.best_effort());
+        let new = parsed.flat_map("work", 1, first_only.clone());
         let new = new.configure(|bolt| _ = bolt.best_effort());
         new.flat_map("again", 1, first_only).configure(|bolt| _ = bolt.best_effort())
     });
+    let run = simulation.run_without_case(0);
+    assert_eq!(run.outcome.summary(), "failed (repeatable)");
+    let claim = "failed: work keeps state in a field, together with again, which";
+    assert!(run.page.starts_with(claim), "{}", run.page);
+}
+
+#[test]
+fn a_field_that_only_reorders_the_rows_of_a_record_is_found() {
+    let mut is_first = true;
+    let both = move |number: u32| match std::mem::take(&mut is_first) {
+        true => [number + 1, number],
+        false => [number, number + 1],
+    };
+    let simulation = crashed(|numbers| {
+        numbers.flat_map("work", 1, both).configure(|bolt| _ = bolt.best_effort())
+    });
     assert_eq!(simulation.run_without_case(0).outcome.summary(), "failed (repeatable)");
+}
+
+/// Drops all payments once its timer has fired, which it remembers in a field.
+#[derive(Clone, Default)]
+struct Closing(bool);
+
+impl Bolt for Closing {
+    type Input = Payment;
+    type Output = Payment;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.timers();
+    }
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        if paid.time == 0 {
+            cx.set_timer(1_000);
+        }
+        if !self.0 {
+            cx.emit(paid);
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, _: Timer, _: &mut Context<Payment>) -> Result<(), ComponentError> {
+        self.0 = true;
+        Ok(())
+    }
+}
+
+#[test]
+fn a_field_that_only_a_timer_sets_is_found_after_an_upgrade() {
+    let (flow, strategy) = (Dataflow::new("closing"), WatermarkStrategy::bounded(Span::ZERO));
+    let paid = flow.spout::<Payment>("payments", 1).watermarks("time", strategy);
+    paid.fields(&["id"]).bolt("close", 1, Closing::default()).sink("publish", 1);
+    let payments = Vec::from_iter((0..100).map(|number| Payment { id: 1, time: 80 * number }));
+    let simulation = Simulation::new(flow.finish()).input(&payments).faults(&[]);
+    let run = simulation.setting("operation=[{ at = '50%', upgrade = {} }]").run_without_case(0);
+    assert_eq!(run.outcome.summary(), "failed (repeatable)");
 }
 
 #[test]
@@ -401,7 +459,66 @@ fn a_salt_in_a_field_may_change_the_order_in_which_windows_fire() {
         time: 100 * i64::from(id),
         cents: 5,
     };
-    Simulation::new(flow.finish()).input(&Vec::from_iter((0..100).map(order))).passes(0..1);
+    assert_fields_pass(&Simulation::new(flow.finish()).input(&Vec::from_iter((0..100).map(order))));
+}
+
+fn assert_fields_pass(simulation: &Simulation) {
+    let run = simulation.run_without_case(0);
+    assert_eq!(run.outcome.summary(), "passed", "{}", run.page);
+    assert!(run.outcome.checked(CheckKind::StateInFields), "{}", run.page);
+}
+
+/// Lets each payment pass once, and forgets it when the watermark has reached its time.
+#[derive(Clone)]
+struct UntilWatermark;
+
+impl Bolt for UntilWatermark {
+    type Input = Payment;
+    type Output = Payment;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(SEEN).timers();
+    }
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        cx.set_timer(paid.time);
+        FirstPayment.execute(paid, cx)
+    }
+
+    fn on_timer(&mut self, _: Timer, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        SEEN.clear(cx);
+        Ok(())
+    }
+}
+
+#[test]
+fn a_partition_that_is_behind_holds_back_the_watermark_of_the_check() {
+    let (flow, strategy) = (Dataflow::new("skewed"), WatermarkStrategy::bounded(Span::ZERO));
+    flow.spout::<Payment>("payments", 1)
+        .watermarks("time", strategy)
+        .bolt("filter", 1, Forgetful::default())
+        .configure(|bolt| _ = bolt.best_effort())
+        .fields(&["id"])
+        .bolt("exact", 1, UntilWatermark)
+        .sink("publish", 1);
+    // The two partitions take turns. Each has its payments twice, and one is an hour ahead.
+    let payment = |number: u32| {
+        let (partition, turn) = (number % 2, number / 4);
+        Payment { id: 2 * turn + partition, time: i64::from(3_600_000 * partition + 100 * turn) }
+    };
+    let payments = Vec::from_iter((0..100).map(payment));
+    assert_fields_pass(&Simulation::new(flow.finish()).input(&payments));
+}
+
+#[test]
+fn a_field_that_chooses_between_two_sinks_is_found() {
+    let (flow, mut seen) = (Dataflow::new("routes"), BTreeSet::new());
+    let marked = flow.spout::<u32>("numbers", 1).map("mark", 1, move |n| (n, seen.insert(n)));
+    let marked = marked.configure(|bolt| _ = bolt.best_effort());
+    marked.flat_map("new", 1, |(n, is_new)| is_new.then_some(n)).sink("accepted", 1);
+    marked.flat_map("old", 1, |(n, is_new)| (!is_new).then_some(n)).sink("duplicates", 1);
+    let run = Simulation::new(flow.finish()).input(&[7_u32; 20]).run_without_case(0);
+    assert!(run.page.starts_with("failed: mark keeps state in a field"), "{}", run.page);
 }
 
 #[test]
@@ -428,25 +545,32 @@ fn a_report_says_when_the_fields_of_a_best_effort_bolt_are_not_checked() {
 
 #[test]
 fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
-    let warns_with = |ttl, faults: &[Fault], operations: &str| {
+    let warns_with = |ttl, faults: &[Fault], setting: &str| {
         let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
         let simulation = crashed(|numbers| numbers.bolt("work", 1, seen)).faults(faults);
-        let run = simulation.setting(&format!("operation=[{operations}]")).run_without_case(0);
+        let run = simulation.setting(setting).run_without_case(0);
         run.outcome.warnings.iter().any(|warning| warning.name() == "recovery-outlasts-ttl")
     };
-    let warns = |ttl, faults: &[Fault]| warns_with(ttl, faults, "");
+    let warns = |ttl, faults: &[Fault]| warns_with(ttl, faults, "recovery=checkpoints");
     let crash =
         Fault { action: Action::Crash, target: Target::WorkerOf("work"), trigger: Trigger::At(70) };
     assert!(warns(Span::secs(1), &[crash]));
     assert!(!warns(Span::secs(5), &[crash]));
     // No checkpoint completes for five seconds before the crash, so an old one is restored.
     let action = Action::Pause(Span::secs(5));
-    let stall = Fault { action, target: Target::Store, trigger: Trigger::At(10) };
+    let stall = Fault { action, target: Target::Store, trigger: Trigger::At(15) };
     assert!(warns(Span::secs(5), &[stall, crash]));
 
-    let upgrade = "{ at = '50%', upgrade = { downtime = '30s' } }";
-    assert!(warns_with(Span::secs(20), &[], upgrade));
-    assert!(!warns_with(Span::secs(50), &[crash], upgrade));
+    assert!(warns_with(Span::millis(500), &[crash], "recovery=changelog"));
+    assert!(!warns_with(Span::mins(5), &[crash], "recovery=changelog"));
+
+    let upgrade = |keys| format!("operation=[{{ at = '70%', upgrade = {{ {keys} }} }}]");
+    assert!(warns_with(Span::secs(29), &[], &upgrade("downtime = '30s'")));
+    assert!(!warns_with(Span::secs(33), &[], &upgrade("downtime = '30s'")));
+    assert!(!warns_with(Span::secs(29), &[], &upgrade("downtime = '30s', from = 'nothing'")));
+    let cancel = upgrade("downtime = '1s', stop = 'cancel', from = 'checkpoint'");
+    assert!(warns_with(Span::secs(5), &[stall], &cancel));
+    assert!(!warns_with(Span::secs(5), &[], &cancel));
 }
 
 #[test]

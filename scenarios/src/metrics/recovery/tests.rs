@@ -22,6 +22,7 @@ fn restart(fault: usize, began: u64) -> RestartFacts {
         reason: RestartReason::Suspected(Name("worker-1".into()), Suspicion::ConnectionLost),
         fault: Some(fault),
         checkpoint: None,
+        checkpoint_age: None,
         began: at(began),
         detection: second,
         rescheduling: second,

@@ -6,11 +6,14 @@
 //! without a cluster: once as it is, and once with bolts that lose their fields before each record.
 //! Both must publish the same rows.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
 use stormglass_api::log::InputLog;
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
+use stormglass_api::time::source_watermarks::SourceProgress;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_api::value::Value;
@@ -41,17 +44,19 @@ pub(crate) fn check(cluster: &mut SimulatedCluster, has_faults: bool) {
     let has_oracle =
         checkers.checks().iter().any(|ran| ran.check == CheckKind::State && ran.skipped.is_none());
     let is_unchecked = |bolt: &&Component| is_redeployed || !has_oracle || bolt.is_best_effort;
-    let bolts = setup.topology.components().iter().filter(|bolt| is_suspect(bolt));
+    let bolts = setup.topology.in_order().filter(|bolt| is_suspect(bolt));
     let suspects = Vec::from_iter(bolts.filter(is_unchecked));
     if suspects.is_empty() || !(is_redeployed || has_faults || !cluster.restarts().is_empty()) {
         return;
     }
 
-    let result = first_with_state(setup, &suspects);
+    let result = find_difference(setup, &suspects);
     let checkers = &mut cluster.world.watcher_mut().checkers;
-    if let Ok(Some((bolt, root))) = result {
-        let subject = Subject::Component(component_name(bolt));
-        checkers.report(subject, Finding::StateInField { component: bolt.id, root });
+    if let Ok(Some(Difference { bolts, root })) = &result {
+        let others = Vec::from_iter(bolts[1..].iter().map(|bolt| bolt.name.as_str()));
+        let others = (!others.is_empty()).then(|| Name(others.join(" and ")));
+        let finding = Finding::RowsDependOnField { component: bolts[0].id, others, root: *root };
+        checkers.report(Subject::Component(component_name(bolts[0])), finding);
     }
     checkers.record_check(CheckKind::StateInFields, result.map(drop));
 }
@@ -71,11 +76,18 @@ fn must_keep_state(setup: &Setup) -> bool {
         && setup.scenario.guarantee != Guarantee::AtMostOnce
 }
 
-/// Returns the first of the bolts whose fields change the rows, and the record that shows it.
-fn first_with_state<'a>(
+/// Bolts whose fields change the job's rows.
+struct Difference<'a> {
+    bolts: Vec<&'a Component>,
+    /// The last record before the first row that differs; `None` at the end of the input.
+    root: Option<Root>,
+}
+
+/// Looks for a bolt whose fields change the rows, and then for several that do so together.
+fn find_difference<'a>(
     setup: &Setup,
-    bolts: &[&'a Component],
-) -> Result<Option<(&'a Component, Root)>, Skipped> {
+    suspects: &[&'a Component],
+) -> Result<Option<Difference<'a>>, Skipped> {
     let needs_cluster = |component: &&Component| {
         component.is_external || component.tick.is_some() || component.table != TableAccess::None
     };
@@ -83,15 +95,28 @@ fn first_with_state<'a>(
         return Err(Skipped::NeedsCluster { component: component_name(component) });
     }
     let mut result = Ok(None);
-    // Each alone, to name the cause. Then all together, because one can cover for another.
-    for group in bolts.chunks(1).chain((bolts.len() > 1).then_some(bolts)) {
-        match first_difference(setup, group) {
-            Ok(Some(root)) => return Ok(Some((group[0], root))),
+    for bolts in suspects.chunks(1).chain((suspects.len() > 1).then_some(suspects)) {
+        match compare(setup, bolts) {
+            Ok(Some(difference)) => return Ok(Some(without_bystanders(setup, difference))),
             Ok(None) => {}
             Err(why) => result = Err(why),
         }
     }
     result
+}
+
+/// Removes each bolt whose fields the difference does not need.
+fn without_bystanders<'a>(setup: &Setup, mut difference: Difference<'a>) -> Difference<'a> {
+    for bolt in difference.bolts.clone() {
+        let mut others = difference.bolts.clone();
+        others.retain(|other| other.id != bolt.id);
+        if others.len() > 1
+            && let Ok(Some(smaller)) = compare(setup, &others)
+        {
+            difference = smaller;
+        }
+    }
+    difference
 }
 
 /// A bolt that acks by hand may hold tuples in its fields, because they are replayed. A subprocess
@@ -101,30 +126,44 @@ fn is_suspect(component: &Component) -> bool {
     bolt.may_keep_state_in_fields() && !component.manual_ack && !component.is_external
 }
 
-/// Returns the record after which the rows differ, or the last one if only timers show it.
-fn first_difference(setup: &Setup, bolts: &[&Component]) -> Result<Option<Root>, Skipped> {
+/// Executes the job with and without the fields of all `bolts`, until its rows differ.
+fn compare<'a>(setup: &Setup, bolts: &[&'a Component]) -> Result<Option<Difference<'a>>, Skipped> {
+    let difference = |root| Difference { bolts: bolts.to_vec(), root };
     let mut pair = Pair { bolts, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
     let records = records_by_arrival(&setup.topology, &setup.log);
-    let clock = |record: &Record| (record.arrival.nanos() / 1_000_000) as i64;
+    let mut sources = vec![SourceProgress::default(); setup.topology.components().len()];
+    for spout in setup.topology.spouts() {
+        let first = records.iter().filter(|(of, root, _)| of.id == spout.id && root.offset() == 0);
+        let first = Vec::from_iter(first.map(|(_, root, _)| *root));
+        sources[usize::from(spout.id.0)].init_partitions(&first, |_| false);
+    }
+    let mut now = 0;
     for (spout, root, record) in &records {
-        let read = |job: &mut TopologyHarness| {
-            job.processing_time(clock(record))?;
-            job.record_at(&spout.name, *root, record)
-        };
-        if pair.differs_after(&read)? {
-            return Ok(Some(*root));
+        now = (record.arrival.nanos() / 1_000_000) as i64;
+        let mut differs = pair.differs_after(Step::Timers, &|job| job.processing_time(now))?
+            || pair
+                .differs_after(Step::Record, &|job| job.record_at(&spout.name, *root, record))?;
+        // Timers fire between the records, which then see the fields that those have set.
+        if !differs && let Some(source) = spout.timing.source {
+            let progress = &mut sources[usize::from(spout.id.0)];
+            progress.on_record(root.partition(), pair.jobs[0].last_event_time(&spout.name), false);
+            let watermark = progress.min_watermark(source.strategy.disorder.as_millis());
+            differs =
+                pair.differs_after(Step::Timers, &|job| job.watermark(&spout.name, watermark))?;
+        }
+        if differs {
+            return Ok(Some(difference(Some(*root))));
         }
     }
-    let Some((_, last, record)) = records.last() else { return Ok(None) };
     let end_input = |job: &mut TopologyHarness| {
         for spout in setup.topology.spouts() {
             // The watermark of an endless input stays behind, and so may a job that sets timers.
             let latest = job.max_event_time(&spout.name).unwrap_or(i64::MIN);
             job.watermark(&spout.name, if setup.log.is_unbounded { latest } else { END })?;
         }
-        job.processing_time(clock(record) + LAST_TIMERS)
+        job.processing_time(now + LAST_TIMERS)
     };
-    Ok(pair.differs_after(&end_input)?.then_some(*last))
+    Ok(pair.differs_after(Step::Timers, &end_input)?.then(|| difference(None)))
 }
 
 /// Two executions of a job. In the second, `bolts` lose their fields before each step.
@@ -133,16 +172,29 @@ struct Pair<'a> {
     jobs: [TopologyHarness; 2],
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Step {
+    Record,
+    /// Timers of equal time can fire in any order, so that of their rows is not compared.
+    Timers,
+}
+
 impl Pair<'_> {
     fn differs_after(
         &mut self,
-        step: &dyn Fn(&mut TopologyHarness) -> Outcome,
+        step: Step,
+        execute: &dyn Fn(&mut TopologyHarness) -> Outcome,
     ) -> Result<bool, Skipped> {
         let [kept, lost] = &mut self.jobs;
         self.bolts.iter().for_each(|bolt| lost.reset_fields(bolt.id));
-        step(kept).map_err(|error| Skipped::FailsInOtherOrder { error: UserText(error.0) })?;
-        let has_failed = step(lost).is_err();
-        if sorted_rows(kept) == sorted_rows(lost) && !has_failed {
+        let rows_of = |job: &mut TopologyHarness| {
+            let result = catch_unwind(AssertUnwindSafe(|| execute(job)));
+            let result = result.map_err(|payload| UserText::from_panic(&*payload))?;
+            result.map_err(|error| UserText(error.0))?;
+            Ok(take_rows_by_sink(job, step))
+        };
+        let rows = rows_of(kept).map_err(|error| Skipped::FailsInOtherOrder { error })?;
+        if rows_of(lost) == Ok(rows) {
             return Ok(false);
         }
         // A cache may draw a random number when it is filled, which shifts all later ones.
@@ -154,11 +206,13 @@ impl Pair<'_> {
     }
 }
 
-/// Takes the rows of a step without their order, since timers of equal time can fire in any.
-fn sorted_rows(job: &mut TopologyHarness) -> Vec<Vec<Value>> {
-    let mut rows = job.take_published();
-    rows.cold_sort();
-    rows
+fn take_rows_by_sink(job: &mut TopologyHarness, step: Step) -> Vec<Vec<Vec<Value>>> {
+    let sinks = Vec::from_iter(job.topology().sinks().map(|sink| sink.name.clone()));
+    let mut tables = Vec::from_iter(sinks.iter().map(|sink| job.take_published_by(sink)));
+    if step == Step::Timers {
+        tables.iter_mut().for_each(|rows| rows.cold_sort());
+    }
+    tables
 }
 
 fn records_by_arrival<'a>(

@@ -23,9 +23,10 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     use Invariant::{ConsistentCut, LegalOrder, OutputEqualsOracle, StateEqualsOracle};
     let violations = &mut outcome.findings.violations;
     let Some(first) = violations.first().cloned() else { return };
-    let is_of_oracle = matches!(first.finding, Finding::StateInField { .. })
-        || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
-            .contains(&first.invariant());
+    let is_of_oracle =
+        matches!(first.finding, Finding::StateInField { .. } | Finding::RowsDependOnField { .. })
+            || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
+                .contains(&first.invariant());
     if !is_of_oracle || !has_rust_code(setup) || setup.record.skips_repetitions {
         return;
     }
