@@ -428,9 +428,9 @@ findings! {
     /// The job publishes other rows if bolts lose their fields. `root` is the last record before
     /// the first such row, unless that follows the end of the input.
     RowsDependOnField { component: ComponentId, others: Option<Name>, root: Option<Root> }:
-        "{component} keeps state in a field{others:, together with *|}, which a crash loses: \
+        "{component} keeps state in a field, which a crash loses{others:, like *|}: \
          without it the job publishes other rows {root:at *|at the end of its input}; keep it in \
-         a state cell, such as `ValueState`, even if the bolt is best-effort",
+         a state cell, such as `ValueState`",
     /// Two new copies of a bolt give different results.
     NotRepeatable { component: ComponentId, root: Root }:
         "two copies of {component} give different results for {root} with the same state: it \

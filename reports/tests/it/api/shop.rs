@@ -378,7 +378,7 @@ fn two_filters_in_fields_do_not_cover_for_each_other() {
     });
     let run = simulation.run_without_case(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
-    let claim = "failed: work keeps state in a field, together with again, which";
+    let claim = "failed: work keeps state in a field, which a crash loses, like again:";
     assert!(run.page.starts_with(claim), "{}", run.page);
 }
 
@@ -508,6 +508,29 @@ fn a_partition_that_is_behind_holds_back_the_watermark_of_the_check() {
     };
     let payments = Vec::from_iter((0..100).map(payment));
     assert_fields_pass(&Simulation::new(flow.finish()).input(&payments));
+}
+
+#[test]
+fn a_field_that_only_a_record_out_of_turn_needs_is_found_after_an_upgrade() {
+    // The partitions take turns, so an odd number arrives after the even one of its pair. The even
+    // ones are in either partition.
+    for padding in [&[][..], &[1_000]] {
+        let (flow, mut early) = (Dataflow::new("pairs"), BTreeSet::new());
+        let pair = move |number: u32, has_first: &mut bool| {
+            let is_first = number.is_multiple_of(2);
+            *has_first |= is_first;
+            match is_first {
+                true => early.remove(&(number / 2)),
+                false => *has_first || !early.insert(number / 2),
+            }
+        };
+        let numbers = flow.spout::<u32>("numbers", 1).key_by(|number| number / 2);
+        numbers.stateful_map("pair", 1, pair).sink("publish", 1);
+        let input = Vec::from_iter(padding.iter().copied().chain(0..100));
+        let simulation = Simulation::new(flow.finish()).input(&input).faults(&[]);
+        let upgraded = simulation.setting("operation=[{ at = '50%', upgrade = {} }]");
+        assert_eq!(upgraded.run_without_case(0).outcome.summary(), "failed (repeatable)");
+    }
 }
 
 #[test]

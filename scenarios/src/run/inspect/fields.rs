@@ -20,6 +20,7 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::sorted::ColdSort;
+use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::{Finding, Subject, UserText};
 
@@ -95,23 +96,29 @@ fn find_difference<'a>(
         return Err(Skipped::NeedsCluster { component: component_name(component) });
     }
     let mut result = Ok(None);
-    for bolts in suspects.chunks(1).chain((suspects.len() > 1).then_some(suspects)) {
-        match compare(setup, bolts) {
-            Ok(Some(difference)) => return Ok(Some(without_bystanders(setup, difference))),
-            Ok(None) => {}
-            Err(why) => result = Err(why),
+    for records in &orders_of_records(&setup.topology, &setup.log) {
+        for bolts in suspects.chunks(1).chain((suspects.len() > 1).then_some(suspects)) {
+            match compare(setup, records, bolts) {
+                Ok(Some(found)) => return Ok(Some(without_bystanders(setup, records, found))),
+                Ok(None) => {}
+                Err(why) => result = Err(why),
+            }
         }
     }
     result
 }
 
 /// Removes each bolt whose fields the difference does not need.
-fn without_bystanders<'a>(setup: &Setup, mut difference: Difference<'a>) -> Difference<'a> {
+fn without_bystanders<'a>(
+    setup: &Setup,
+    records: &[Read],
+    mut difference: Difference<'a>,
+) -> Difference<'a> {
     for bolt in difference.bolts.clone() {
         let mut others = difference.bolts.clone();
         others.retain(|other| other.id != bolt.id);
         if others.len() > 1
-            && let Ok(Some(smaller)) = compare(setup, &others)
+            && let Ok(Some(smaller)) = compare(setup, records, &others)
         {
             difference = smaller;
         }
@@ -127,19 +134,23 @@ fn is_suspect(component: &Component) -> bool {
 }
 
 /// Executes the job with and without the fields of all `bolts`, until its rows differ.
-fn compare<'a>(setup: &Setup, bolts: &[&'a Component]) -> Result<Option<Difference<'a>>, Skipped> {
+fn compare<'a>(
+    setup: &Setup,
+    records: &[Read],
+    bolts: &[&'a Component],
+) -> Result<Option<Difference<'a>>, Skipped> {
     let difference = |root| Difference { bolts: bolts.to_vec(), root };
     let mut pair = Pair { bolts, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
-    let records = records_by_arrival(&setup.topology, &setup.log);
     let mut sources = vec![SourceProgress::default(); setup.topology.components().len()];
     for spout in setup.topology.spouts() {
-        let first = records.iter().filter(|(of, root, _)| of.id == spout.id && root.offset() == 0);
-        let first = Vec::from_iter(first.map(|(_, root, _)| *root));
+        let first =
+            records.iter().filter(|read| read.spout.id == spout.id && read.root.offset() == 0);
+        let first = Vec::from_iter(first.map(|read| read.root));
         sources[usize::from(spout.id.0)].init_partitions(&first, |_| false);
     }
     let mut now = 0;
-    for (spout, root, record) in &records {
-        now = (record.arrival.nanos() / 1_000_000) as i64;
+    for Read { spout, root, record, at } in records {
+        now = (at.nanos() / 1_000_000) as i64;
         let mut differs = pair.differs_after(Step::Timers, &|job| job.processing_time(now))?
             || pair
                 .differs_after(Step::Record, &|job| job.record_at(&spout.name, *root, record))?;
@@ -215,22 +226,43 @@ fn take_rows_by_sink(job: &mut TopologyHarness, step: Step) -> Vec<Vec<Vec<Value
     tables
 }
 
-fn records_by_arrival<'a>(
-    topology: &'a Topology,
-    log: &InputLog,
-) -> Vec<(&'a Component, Root, Record)> {
-    let mut records = Vec::new();
+/// A record, and where and when it is read.
+#[derive(Clone)]
+struct Read<'a> {
+    spout: &'a Component,
+    root: Root,
+    record: Record,
+    at: Instant,
+}
+
+/// Returns the records by their arrival. If there are several partitions, it also returns them as a
+/// job can catch up after a long downtime: one partition after another, from either end.
+fn orders_of_records<'a>(topology: &'a Topology, log: &InputLog) -> Vec<Vec<Read<'a>>> {
+    let mut partitions = Vec::new();
     for spout in topology.spouts() {
-        let partitions = (0..).zip(log.partitions.iter());
-        for (number, partition) in
-            partitions.filter(|(number, _)| spout.partitions.contains(number))
+        let numbered = (0..).zip(log.partitions.iter());
+        for (number, partition) in numbered.filter(|(number, _)| spout.partitions.contains(number))
         {
-            for offset in 0..partition.len().min(RECORDS) {
-                let root = Root::new(Partition(number), offset);
-                records.extend(partition.record(offset).map(|record| (spout, root, record)));
-            }
+            let read = |offset| {
+                let (root, record) =
+                    (Root::new(Partition(number), offset), partition.record(offset)?);
+                Some(Read { spout, root, at: record.arrival, record })
+            };
+            partitions.push(Vec::from_iter((0..partition.len().min(RECORDS)).filter_map(read)));
         }
     }
-    records.cold_sort_by_key(|(_, _, record)| record.arrival);
-    records
+    let mut by_arrival = partitions.concat();
+    by_arrival.cold_sort_by_key(|read| read.at);
+    let end = by_arrival.last().map_or(Instant::ZERO, |read| read.at);
+    let mut orders = vec![by_arrival];
+
+    // Watermark alignment keeps the partitions together.
+    let mut sources = topology.spouts().filter_map(|spout| spout.timing.source);
+    if partitions.len() > 1 && sources.all(|source| source.strategy.drift.is_none()) {
+        partitions.iter_mut().flatten().for_each(|read| read.at = end);
+        orders.push(partitions.concat());
+        partitions.reverse();
+        orders.push(partitions.concat());
+    }
+    orders
 }

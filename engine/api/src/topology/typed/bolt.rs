@@ -240,7 +240,8 @@ impl<T> Context<'_, T> {
         self.untyped.delete_processing_timer(at);
     }
 
-    /// Returns the event time up to which records are late, in milliseconds since 1970.
+    /// Returns the event time up to which records are late, in milliseconds since 1970. A bolt
+    /// must declare [`Declarer::timers`] to receive watermarks.
     pub fn watermark(&self) -> i64 {
         self.untyped.watermark()
     }
