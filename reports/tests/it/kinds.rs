@@ -255,5 +255,6 @@ fn a_jar_is_classified_by_the_classes_that_its_main_class_reaches() {
         let option = if noun.contains("Flink") { "--instances 2" } else { "--bug x" };
         assert_says(&folder.shell(&format!("stormglass run app.jar {class} {option}")), 64, noun);
     }
-    assert_says(&folder.shell("stormglass plot app.jar"), 64, "need an input");
+    let refusal = if cfg!(feature = "kafka") { "need an input" } else { "`--features kafka`" };
+    assert_says(&folder.shell("stormglass plot app.jar"), 64, refusal);
 }
