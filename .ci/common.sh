@@ -25,6 +25,10 @@ need() {
   command -v "$1" >/dev/null || apt_install "$2"
 }
 
+need_venv() {
+  python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
+}
+
 # Puts version $2 of the tool $1 on the path. Without micromamba it is compiled: by Cargo, or by Go
 # if $3 names its package.
 need_tool() {
@@ -47,7 +51,7 @@ download_for_tests() {
   if [[ $(command -v python3) == */shims/* ]]; then
     PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH
   fi
-  python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
+  need_venv
   need ps procps
   need node nodejs
   need ruby ruby
