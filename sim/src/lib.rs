@@ -147,7 +147,7 @@
 //! * [`time`], [`hash`], [`payload`]: virtual time in nanoseconds, a stable hash function,
 //!   immutable byte buffers. [`sorted`]: small ordered maps and sets that are cheap to clone.
 //! * [`units`], [`settings`](mod@settings): quantities with units; structs whose fields can be
-//!   parsed, printed and described.
+//!   parsed, printed and described. [`limits`](mod@limits): what a user's input may not exceed.
 //! * [`draw`]: random streams for plans and inputs, which are generated before a run; also the
 //!   random draws of a run.
 //! * [`node`]: the interface of processes, and all that an engine imports. **Invariant:** it does
@@ -173,6 +173,7 @@ mod disk;
 pub mod draw;
 pub mod fault;
 pub mod hash;
+pub mod limits;
 pub mod machine;
 pub mod net;
 pub mod node;

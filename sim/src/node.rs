@@ -566,6 +566,9 @@ pub trait Context<P: Protocol> {
     /// If the work exceeds a limit, see [`World::limit_work`](crate::world::World::limit_work).
     fn charge(&mut self, _part: u32, _work: Work) {}
 
+    /// Like [`Context::charge`], for memory that is in use until the run ends.
+    fn charge_kept(&mut self, _part: u32, _bytes: u64) {}
+
     /// Starts a child process on the same machine from a pristine image; [`Event::Exited`] reports
     /// its end. Does nothing and returns false if the port is taken.
     fn launch(&mut self, port: u16, image: P::Image) -> bool;

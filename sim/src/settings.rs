@@ -53,7 +53,9 @@ mod tree;
 mod tree_serde;
 
 pub use deserializer::{read_beside, read_strictly};
-pub use ranges::{InvalidValue, NestedField, POSITIVE, PlainField, Ranges, check_range, invalid};
+pub use ranges::{
+    InvalidValue, NestedField, POSITIVE, PlainField, Ranges, check_range, invalid, read_bounded,
+};
 pub use schemars::{self, JsonSchema, Schema, SchemaGenerator};
 #[doc(hidden)]
 pub use serde;

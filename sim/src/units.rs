@@ -11,6 +11,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::limits::MAX_DAYS;
 use crate::settings::suggest;
 use crate::time::{Instant, Span};
 
@@ -277,7 +278,6 @@ fn in_units(value: u64, units: &[(&str, u128)]) -> String {
 }
 
 /// Maximum duration that the parser accepts.
-const MAX_DAYS: u64 = 3_650;
 const MAX_SPAN: Span = Span::secs(MAX_DAYS * 86_400);
 
 impl Text for Span {

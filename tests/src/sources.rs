@@ -33,7 +33,7 @@ fn walk(folder: &Path, path: &str, found: &mut Vec<Source>) {
     for entry in fs::read_dir(folder).expect("the folders of the tree can be read") {
         let entry = entry.expect("and so can their entries");
         let name = entry.file_name().to_string_lossy().into_owned();
-        let is_build = name == "target" || name.starts_with("target-");
+        let is_build = name == "target" || name.starts_with("target-") || name == "node_modules";
         let is_artifact = is_build || name == ".git" || name == "stormglass-runs";
         let inner = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
         if is_artifact {

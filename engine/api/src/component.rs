@@ -123,6 +123,9 @@ pub trait Collector {
             host.report(&Sometimes { name, condition });
         }
     }
+    // Counts values that were made outside of this interface toward the limits of the run.
+    #[doc(hidden)]
+    fn count_added_items(&mut self, _items: usize) {}
     /// Returns the extended interface that external components use; `None` outside a cluster.
     fn host(&mut self) -> Option<&mut dyn TaskHost> {
         None
@@ -318,8 +321,6 @@ pub trait BoltContext: Collector {
     // emptied the cell.
     #[doc(hidden)]
     fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value>;
-    #[doc(hidden)]
-    fn count_added_items(&mut self, _items: usize) {}
     // Only for `hosted`: passes a tuple, or else the task's current event, to the host.
     #[doc(hidden)]
     fn call_host(&mut self, _tuple: Option<&Tuple<'_>>) -> Outcome<Arc<HostedEffects>> {

@@ -36,6 +36,13 @@ mod state;
 
 pub use settings::{Acks, KafkaSettings};
 
+stormglass_sim::limits! {
+    /// The topics in the brokers of an application.
+    MAX_TOPICS: usize = 1_000, "topics", JobError;
+    /// A topic that an application creates.
+    MAX_TOPIC_PARTITIONS: i32 = 1_000, "partitions", JobError;
+}
+
 /// Maximum number of brokers of a service. The in-sync set is a mask of 16 bits.
 const MAX_BROKERS: u16 = 15;
 

@@ -16,13 +16,12 @@ use kafka_protocol::messages::*;
 use smol_str::SmolStr;
 use stormglass_connectors::kafka::model::error::{TopicError, TopicResult};
 use stormglass_connectors::kafka::model::settings::{CleanupPolicy, TopicSettings};
+use stormglass_connectors::kafka::{MAX_TOPIC_PARTITIONS, MAX_TOPICS};
 
 use crate::events::BrokerEvent;
 use crate::fields::{Call, name, partition, response_error, text, topic_name};
 
 const HOST: &str = "127.0.0.1";
-const MAX_PARTITIONS: i32 = 1_000;
-const MAX_TOPICS: usize = 1_000;
 const MAX_NAME_LENGTH: usize = 249;
 /// The `resource_type` of a topic.
 const TOPIC_RESOURCE: i8 = 2;
@@ -132,7 +131,7 @@ impl Call<'_> {
         check_name(topic)?;
         let count = match partitions {
             -1 => self.state.default_partitions,
-            1..=MAX_PARTITIONS => partitions.cast_unsigned(),
+            1..=MAX_TOPIC_PARTITIONS => partitions.cast_unsigned(),
             _ => return Err(TopicError::InvalidPartitions),
         };
         if self.state.topics.topic_names().count() >= MAX_TOPICS {
@@ -186,8 +185,8 @@ impl Call<'_> {
     ) -> CreatePartitionsResponse {
         let results = request.topics.into_iter().map(|topic| {
             let result = match topic.count {
-                1..=MAX_PARTITIONS if request.validate_only => Ok(()),
-                count @ 1..=MAX_PARTITIONS => {
+                1..=MAX_TOPIC_PARTITIONS if request.validate_only => Ok(()),
+                count @ 1..=MAX_TOPIC_PARTITIONS => {
                     self.state.topics.add_partitions(&name(&topic.name), count as u32, self.now)
                 }
                 _ => Err(TopicError::InvalidPartitions),

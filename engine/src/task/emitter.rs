@@ -730,6 +730,9 @@ impl Collector for Emitter<'_, '_, '_> {
         self.record_answer(word);
         word
     }
+    fn count_added_items(&mut self, items: usize) {
+        self.count_growth(0, VALUE_BYTES * items as u64);
+    }
 }
 
 impl RecordingHost for Emitter<'_, '_, '_> {
@@ -804,9 +807,6 @@ impl BoltContext for Emitter<'_, '_, '_> {
     fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
         self.note_write(state);
         self.state()?.get_mut(state.slot)
-    }
-    fn count_added_items(&mut self, items: usize) {
-        self.count_growth(0, VALUE_BYTES * items as u64);
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let (mut before, mut after) = (0, 0);

@@ -19,6 +19,7 @@ use stormglass_cluster::probes::Probe;
 
 use super::inputs::Inputs;
 use super::links::Env;
+use super::meter;
 use crate::task::bugs;
 
 mod held_batches;
@@ -80,6 +81,7 @@ impl Sink {
     /// Reports a batch's tuples to the checkers as executed, and writes them.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from.into(), env.generation);
+        meter::charge_outputs(task, data, env.cx);
         env.cx.show(&Message::Data(Arc::clone(data)));
         env.observations.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
             Observation::Executed { task, from, generation, root, child, group: None }

@@ -32,6 +32,7 @@ use stormglass_sim::hash::Mixer;
 use super::links::{Env, Failed, TaskResult};
 use crate::identity_bugs::FREE_STATE;
 use crate::task::bugs;
+use crate::task::meter;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
 use crate::task::states::key_groups::{empty_keyed_state, observe_groups};
@@ -312,6 +313,7 @@ impl States {
             let delay = env.cx.delay();
             self.backing.snapshot_state(checkpoint, state, snapshot, env);
             env.report_time(task, Spent::Snapshot, env.cx.delay() - delay);
+            meter::charge_snapshot(task, snapshot, env.cx);
         }
         if env.cx.traces_values() && !self.is_empty() {
             self.trace_snapshot(task, checkpoint, Some(snapshot), env);

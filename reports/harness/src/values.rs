@@ -8,6 +8,13 @@ use stormglass_runner::parallel::Shard;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::{Seed, Text};
 
+stormglass_sim::limits! {
+    /// `--jobs`.
+    MAX_JOBS: usize = 1_024, "threads", Refused;
+    /// `--shard`.
+    MAX_SHARDS: u64 = 100_000, "shards", Refused;
+}
+
 /// Prefix of a seed that is derived from a commit hash.
 const COMMIT_PREFIX: &str = "commit:";
 /// Prefix of a seed that is derived from a date.
@@ -93,10 +100,11 @@ pub fn seeds(text: &str) -> Result<Range<u64>, String> {
 /// Parses a shard of a campaign or sweep, such as `2/5`.
 ///
 /// # Errors
-/// If the text is not `K/N` with K from 1 to N.
+/// If the text is not `K/N` with K from 1 to N, or N exceeds [`MAX_SHARDS`].
 pub fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
     match parts {
+        Some((_, total)) if total > MAX_SHARDS => Err(format!("write at most {MAX_SHARDS} shards")),
         Some((number, total)) if (1..=total).contains(&number) => Ok(Shard { number, total }),
         Some((_, total)) if total > 0 => {
             Err(format!("shards run from 1/{total} to {total}/{total}"))
@@ -143,10 +151,11 @@ pub fn wall(text: &str) -> Result<Duration, String> {
 /// Parses the number of parallel runs.
 ///
 /// # Errors
-/// If the text is not a positive integer.
+/// If the text is not an integer from 1 to [`MAX_JOBS`].
 pub fn jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("the number of jobs must be at least 1".to_string()),
+        Ok(jobs) if jobs > MAX_JOBS => Err(format!("write at most {MAX_JOBS} jobs")),
         Ok(jobs) => Ok(jobs),
         Err(_) => Err("write a whole number".to_string()),
     }

@@ -9,6 +9,7 @@ use crate::campaigns::payments;
 use crate::executable::{EXECUTABLE, Folder};
 use crate::subprocesses::{self, COUNT, PASS, RELIABLE, assert_says};
 
+mod limits;
 pub(crate) mod table;
 
 fn row<'a>(kind: &'a str, folder: &'a str, job: &'a str, project_file: &'a str) -> Row<'a> {

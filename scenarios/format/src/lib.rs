@@ -7,6 +7,7 @@
 //! The modules, each of which imports only earlier ones:
 //!
 //! * [`units`]: numbers with units.
+//! * [`limits`]: the limits on scenarios and their runs.
 //! * [`problem`]: error messages.
 //! * [`renamed`]: the former names of random streams.
 //! * [`json`]: settings as JSON.
@@ -33,6 +34,7 @@ pub mod declaration;
 mod examples;
 pub mod host;
 pub mod json;
+pub mod limits;
 pub mod plan;
 pub mod problem;
 pub mod renamed;

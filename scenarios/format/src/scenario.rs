@@ -84,6 +84,7 @@ mod threshold;
 mod topology;
 mod trials;
 
+pub use crate::limits::MAX_RECORDS;
 pub use alternative::DrawSpec;
 pub use assumption::Assumption;
 pub use audit::AuditScope;
@@ -110,7 +111,7 @@ pub use fault::trigger::{
 pub use fault::{FaultSpec, TriggerSpec};
 pub use input::pace::{BusyTime, Pace, PaceSource, RecordedPace};
 pub use input::topic::TopicPlace;
-pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
+pub use input::{Burst, InputSettings, InputSource, Medium};
 pub use operation::{JobIdentity, Operation, OperationSpec, Redeployment, StartFrom, StopMode};
 pub use overrides::{Alternative, Override, fault_overrides};
 pub use profile::Profile;

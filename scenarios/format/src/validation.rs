@@ -22,6 +22,7 @@ use stormglass_topologies::Registry;
 
 use crate::allowance::{Allowance, OutcomeRule};
 use crate::host::{Hosting, JOB_TABLE, JobLoader};
+use crate::limits::{MAX_PARTITIONS, MAX_WORKER_PROCESSES};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::Role;
 use crate::scenario::{
@@ -217,9 +218,6 @@ impl Scenario {
         check_all(self).map_err(|wrong| self.origin.locate_invalid(wrong))
     }
 }
-
-/// Partitions are numbered with 16 bits, and sums of their numbers must fit, too.
-const MAX_PARTITIONS: u32 = 30_000;
 
 fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     scenario.check_ranges()?;
@@ -451,6 +449,11 @@ fn check_rescaled_from(scenario: &Scenario) -> Result<(), InvalidValue> {
 }
 
 fn check_machines(scenario: &Scenario) -> Result<(), InvalidValue> {
+    let processes = scenario.cluster.members(Role::Worker);
+    if processes > MAX_WORKER_PROCESSES {
+        let message = format!("the workers have {processes} slots in all");
+        return invalid("cluster.slots", message, format!("write at most {MAX_WORKER_PROCESSES}"));
+    }
     let (stores, replication) = (scenario.cluster.stores, scenario.store.replication);
     if replication > stores {
         let message = format!("replication {replication} exceeds the number of stores ({stores})");

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use stormglass_api::planted::PlantedBug;
 use stormglass_api::topology::Topology;
+use stormglass_format::limits::{MAX_CELLS, MAX_GRID_RUNS};
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
@@ -130,15 +131,19 @@ impl Sweep {
     /// Creates a sweep by applying the settings of each cell to `base`.
     ///
     /// # Errors
-    /// If the settings of a cell are invalid, an axis has no effect, the sweep has more than 2^64
-    /// runs, or the scenario was built in Rust.
+    /// If the settings of a cell are invalid, an axis has no effect, the sweep has too many cells
+    /// or runs, or the scenario was built in Rust.
     pub fn new(base: &Scenario, grid: Grid, seeds: Range<u64>) -> Result<Sweep, Diagnostic> {
         if base.origin.document().is_none() {
             let message = "a scenario built in Rust has no keys to vary";
             return Err(Diagnostic::new("", message));
         }
-        if (seeds.end - seeds.start).checked_mul(grid.cells() as u64).is_none() {
-            let message = "the sweep has more than 2^64 runs";
+        if grid.cells() > MAX_CELLS {
+            let message = format!("the grid has more than {MAX_CELLS} cells");
+            return Err(Diagnostic::new("--vary", message).help("vary fewer keys or values"));
+        }
+        if (seeds.end - seeds.start).saturating_mul(grid.cells() as u64) > MAX_GRID_RUNS {
+            let message = format!("the sweep has more than {MAX_GRID_RUNS} runs");
             return Err(Diagnostic::new("--seeds", message).help("write fewer seeds, e.g. 20"));
         }
         let mut cells = Vec::new();

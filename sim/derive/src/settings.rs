@@ -4,8 +4,8 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::{
-    Attribute, Data, DeriveInput, Error, Expr, Field, Ident, LitStr, Result, Token, Type,
-    parse_quote,
+    Attribute, Data, DeriveInput, Error, Expr, ExprRange, Field, Ident, LitStr, Result, Token,
+    Type, parse_quote,
 };
 
 use crate::input::kebab_case;
@@ -64,7 +64,13 @@ fn absence_test(ty: &Type) -> Option<&'static str> {
     }
 }
 
-/// The keys of one type's fields, and the functions that return their defaults.
+/// Whether the type is or contains an integer that a mistyped number can overflow.
+fn is_narrow_integer(ty: &Type) -> bool {
+    let text = quote!(#ty).to_string();
+    text.contains("u16") || text.contains("u32")
+}
+
+/// The keys of one type's fields, and the functions that read them or return their defaults.
 #[derive(Default)]
 struct Fields {
     owner: String,
@@ -106,6 +112,22 @@ impl Fields {
             options.push(quote!(default = #path));
             let is_absent = absence_test(&field.ty).filter(|_| !skip);
             options.extend(is_absent.map(|is_absent| quote!(skip_serializing_if = #is_absent)));
+        }
+        if let Some(Expr::Range(ExprRange { start: Some(min), end: Some(max), .. })) = &range
+            && is_narrow_integer(&field.ty)
+        {
+            let ty = &field.ty;
+            let name = format_ident!("read_{}", self.functions.len());
+            let settings = quote!(stormglass_sim::settings);
+            self.functions.push(quote! {
+                fn #name<'de, D: #settings::serde::Deserializer<'de>>(
+                    from: D,
+                ) -> ::core::result::Result<#ty, D::Error> {
+                    #settings::read_bounded(from, (#min) as _, (#max) as _)
+                }
+            });
+            let path = format!("{}::{name}", self.owner);
+            options.push(quote!(deserialize_with = #path));
         }
         field.attrs.push(parse_quote!(#[serde(#(#options),*)]));
         if !drawing.is_empty() {

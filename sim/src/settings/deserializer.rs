@@ -132,7 +132,7 @@ impl From<SettingsError> for Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.cause.message)
+        fmt::Display::fmt(&self.cause, f)
     }
 }
 

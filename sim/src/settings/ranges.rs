@@ -7,6 +7,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use core::ops::{Bound, RangeBounds, RangeFrom};
 
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+
+use super::SettingsError;
 use crate::time::Span;
 use crate::units::{Between, Text};
 
@@ -82,6 +86,27 @@ impl<T: PartialOrd> Ranges for Between<T> {
         }
         Ok(())
     }
+}
+
+/// Reads the integer of a key that accepts `min..=max`. An error names this range, and not the
+/// wider one of the integer's type.
+///
+/// # Errors
+/// If the value does not fit the type.
+#[doc(hidden)]
+pub fn read_bounded<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    from: D,
+    min: u64,
+    max: u64,
+) -> Result<T, D::Error> {
+    T::deserialize(from).map_err(|error| {
+        let mut error = SettingsError::from_display(&format!("{error:#}"));
+        // An error with a remedy is about the syntax.
+        if error.help.is_empty() {
+            error.message = format!("expected a whole number from {min} to {max}");
+        }
+        D::Error::custom(error)
+    })
 }
 
 /// Wraps a field in derived code. Method resolution picks the inherent `check` if the field's type

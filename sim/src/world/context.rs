@@ -277,6 +277,11 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         self.kernel.charge(part, work);
     }
 
+    fn charge_kept(&mut self, part: u32, bytes: u64) {
+        self.kernel.meter.kept_bytes += bytes;
+        self.kernel.enforce_limits(Some(part));
+    }
+
     fn launch(&mut self, port: u16, image: <P::Protocol as Protocol>::Image) -> bool {
         let slot = self.kernel.make_slot(NodeId { machine: self.me.machine, port });
         let node = &mut self.kernel.nodes[slot as usize];

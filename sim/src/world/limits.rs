@@ -27,6 +27,8 @@ impl ExceededLimit {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WorkMeter {
     charged: Work,
+    /// Memory that is never released. It is no part of `charged`, but counts toward the limit.
+    pub(super) kept_bytes: u64,
     pub(super) limit: Work,
     pub(super) exceeded: Option<ExceededLimit>,
 }
@@ -34,6 +36,7 @@ pub(crate) struct WorkMeter {
 impl WorkMeter {
     pub(crate) const UNLIMITED: WorkMeter = WorkMeter {
         charged: Work { events: 0, bytes: 0 },
+        kept_bytes: 0,
         limit: Work { events: u64::MAX, bytes: u64::MAX },
         exceeded: None,
     };
@@ -54,7 +57,7 @@ impl<P: Process> Kernel<P> {
     /// If a limit is exceeded. Unwinding is the only way to end a handler that would never return.
     pub(crate) fn enforce_limits(&mut self, part: Option<u32>) {
         let (work, limit) = (self.work(), self.meter.limit);
-        let is_memory = work.bytes > limit.bytes;
+        let is_memory = work.bytes + self.meter.kept_bytes > limit.bytes;
         if is_memory || work.events > limit.events {
             self.meter.exceeded = Some(ExceededLimit { is_memory, part });
             panic!(

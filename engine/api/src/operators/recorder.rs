@@ -411,6 +411,9 @@ impl<C: Collector + ?Sized> Collector for RecordingContext<'_, C> {
     fn host(&mut self) -> Option<&mut dyn TaskHost> {
         self.inner.host()
     }
+    fn count_added_items(&mut self, items: usize) {
+        self.inner.count_added_items(items);
+    }
 }
 
 impl<C: SpoutContext + ?Sized> SpoutContext for RecordingContext<'_, C> {
@@ -469,9 +472,6 @@ impl<C: BoltContext + ?Sized> BoltContext for RecordingContext<'_, C> {
     }
     fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value> {
         self.inner.value_mut(state)
-    }
-    fn count_added_items(&mut self, items: usize) {
-        self.inner.count_added_items(items);
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         self.inner.update(cell, change);

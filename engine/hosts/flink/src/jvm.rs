@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::de::DeserializeOwned;
 use stormglass_multilang::Secrets;
-use stormglass_multilang::process::{ChildProcess, Framing, PipeError, temporary_folder};
+use stormglass_multilang::process::{
+    ChildProcess, Framing, MAX_JVM_ANSWER, PipeError, temporary_folder,
+};
 use stormglass_sim::time::Span;
 use tempfile::TempDir;
 
@@ -26,7 +28,7 @@ use crate::installation::FlinkInstallation;
 use crate::job::LoadedJob;
 use crate::protocol::{HostFailure, HostFailureKind, HostRequest};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 512 };
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: MAX_JVM_ANSWER };
 /// Time beyond the timeout in which the JVM's own watchdog can answer, and name the operator.
 const WATCHDOG_TIME: Span = Span::secs(60);
 /// The watchdog's limit for loading a job, as a multiple of the request timeout.

@@ -14,13 +14,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use stormglass_jvm::scheduler::{self, Host};
 use stormglass_jvm::tools::word;
-use stormglass_multilang::process::{ChildProcess, Framing, PipeError};
+use stormglass_multilang::process::{ChildProcess, Framing, MAX_JVM_ANSWER, PipeError};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::folder::{LOGS, NO_OUTPUT, RunFolder};
 use crate::interface::{InstanceCommand, InstanceEvent, Instances};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 512 };
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: MAX_JVM_ANSWER };
 /// Real-time limit for one answer. The JVM's own watchdog fires earlier, and names the stuck
 /// thread.
 const TIMEOUT: Span = Span::mins(5);
@@ -237,7 +237,9 @@ impl JvmRun<'_> {
             PipeError::TimedOut => {
                 format!("the application's threads have not let the clock advance in {TIMEOUT}")
             }
-            PipeError::Flooded => "the application writes endless output".to_string(),
+            PipeError::Flooded => {
+                format!("the application has written more than {MAX_JVM_ANSWER} MB at one instant")
+            }
         };
         process.await_exit();
         let output = printed + &process.take_errors();

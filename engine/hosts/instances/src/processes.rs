@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{env, fs, time};
 
-use stormglass_multilang::process::{ChildProcess, Framing, PipeError, Signal};
+use stormglass_multilang::process::{ChildProcess, Framing, MAX_PRINTED_LINE, PipeError, Signal};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::folder::RunFolder;
 use crate::interface::{InstanceCommand, InstanceEvent, Instances, Launch};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 64 };
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: MAX_PRINTED_LINE };
 /// Time between two polls of the sockets.
 const POLL_INTERVAL: Span = Span::millis(2);
 /// Time between two polls of a process's output, and the timeout of each poll.
@@ -36,8 +36,8 @@ pub struct ProcessRun {
     sockets: BTreeMap<u64, Socket>,
     accepted: u64,
     events: Vec<InstanceEvent>,
-    /// The reason why an instance could not be started.
-    failure: Option<io::Error>,
+    /// The reason why the run cannot continue.
+    failure: Option<String>,
     began: time::Instant,
     epoch: i64,
     next_output: Instant,
@@ -106,7 +106,9 @@ impl ProcessRun {
         let variables = launch.variables.into_iter().collect();
         match ChildProcess::start(&words, &variables, &self.working_folder, FRAMING) {
             Ok(child) => _ = self.children.insert(instance, child),
-            Err(error) => self.failure = Some(error),
+            Err(error) => {
+                self.failure = Some(format!("the application cannot be started: {error}"))
+            }
         }
     }
 
@@ -142,12 +144,12 @@ impl ProcessRun {
         });
     }
 
-    /// Reads the output of a process. Returns whether that has ended.
+    /// Reads the output of a process. Returns the reason why there is no more.
     fn read_output(
         instance: usize,
         child: &mut ChildProcess,
         events: &mut Vec<InstanceEvent>,
-    ) -> bool {
+    ) -> PipeError {
         child.begin_exchange(OUTPUT_TIME);
         loop {
             match child.read_line() {
@@ -155,19 +157,26 @@ impl ProcessRun {
                     let line = String::from_utf8_lossy(line).into_owned();
                     events.push(InstanceEvent::Printed { instance, line });
                 }
-                Err(error) => return matches!(error, PipeError::Closed),
+                Err(error) => return error,
             }
         }
     }
 
     fn poll_children(&mut self) {
         self.children.retain(|instance, child| {
-            let has_ended = ProcessRun::read_output(*instance, child, &mut self.events);
-            if has_ended {
-                let status = child.await_exit().and_then(|status| status.code());
-                self.events.push(InstanceEvent::Exited { instance: *instance, status });
+            match ProcessRun::read_output(*instance, child, &mut self.events) {
+                PipeError::TimedOut => return true,
+                PipeError::Closed => {
+                    let status = child.await_exit().and_then(|status| status.code());
+                    self.events.push(InstanceEvent::Exited { instance: *instance, status });
+                }
+                PipeError::Flooded => {
+                    self.failure = Some(format!(
+                        "the application has printed a line of more than {MAX_PRINTED_LINE} MB"
+                    ));
+                }
             }
-            !has_ended
+            false
         });
     }
 
@@ -176,7 +185,8 @@ impl ProcessRun {
         if let Some(mut child) = self.children.remove(&instance) {
             child.kill();
             let began = time::Instant::now();
-            while !ProcessRun::read_output(instance, &mut child, &mut self.events)
+            while let PipeError::TimedOut =
+                ProcessRun::read_output(instance, &mut child, &mut self.events)
                 && began.elapsed() < Duration::from_secs(1)
             {}
         }
@@ -259,8 +269,8 @@ impl Instances for ProcessRun {
         now: Instant,
         until: Instant,
     ) -> Result<(Instant, Vec<InstanceEvent>), String> {
-        if let Some(error) = self.failure.take() {
-            return Err(format!("the application cannot be started: {error}"));
+        if let Some(reason) = self.failure.take() {
+            return Err(reason);
         }
         loop {
             self.poll_sockets();

@@ -19,6 +19,15 @@ use crate::unix as system;
 #[cfg(not(unix))]
 use crate::unsupported as system;
 
+stormglass_sim::limits! {
+    /// What a spout, a bolt or a function in another language writes for one request.
+    MAX_SUBPROCESS_ANSWER: usize = 8, "MB", JobError;
+    /// What a jar writes while the virtual clock stands still.
+    MAX_JVM_ANSWER: usize = 512, "MB", Inconclusive;
+    /// One line that an application prints.
+    MAX_PRINTED_LINE: usize = 16, "MB", Inconclusive;
+}
+
 /// Time for which a child that has closed its output may still write its error.
 const EXIT_TIME: Span = Span::secs(1);
 
@@ -35,7 +44,7 @@ pub enum PipeError {
 pub struct Framing {
     /// Follows each message to the child.
     pub terminator: &'static str,
-    /// Maximum output of one exchange, on both pipes together.
+    /// Maximum output of one exchange, on both pipes together, and maximum size of a line.
     pub max_exchange_megabytes: usize,
 }
 
@@ -67,6 +76,9 @@ pub struct ChildProcess {
     output: Vec<u8>,
     /// Number of bytes of `output` that were returned as lines.
     consumed: usize,
+    /// The end of the output that has been searched for a line end. Searching a long line again
+    /// would use up the time of a short exchange.
+    searched: usize,
     pub(crate) errors: Vec<u8>,
     deadline: Instant,
     exchange_bytes: usize,
@@ -140,6 +152,7 @@ impl ChildProcess {
             unsent: Vec::new(),
             output: Vec::new(),
             consumed: 0,
+            searched: 0,
             errors: Vec::new(),
             deadline: Instant::now(),
             exchange_bytes: 0,
@@ -162,14 +175,16 @@ impl ChildProcess {
 
     /// Returns the next line of standard output, without surrounding white space.
     pub fn read_line(&mut self) -> Result<&[u8], PipeError> {
-        let mut searched = self.consumed;
         loop {
-            if let Some(newline) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
-                let start = std::mem::replace(&mut self.consumed, searched + newline + 1);
+            if let Some(newline) =
+                self.output[self.searched..].iter().position(|byte| *byte == b'\n')
+            {
+                self.searched += newline + 1;
+                let start = std::mem::replace(&mut self.consumed, self.searched);
                 return Ok(self.output[start..self.consumed].trim_ascii());
             }
             self.output.drain(..std::mem::take(&mut self.consumed));
-            searched = self.output.len();
+            self.searched = self.output.len();
             self.stdout.as_ref().ok_or(PipeError::Closed)?;
             self.transfer()?;
         }
@@ -196,7 +211,9 @@ impl ChildProcess {
         if has_errors {
             self.exchange_bytes += read_into(&mut self.stderr, &mut self.errors);
         }
-        if self.exchange_bytes > self.framing.max_exchange_megabytes * 1_000_000 {
+        // A line can grow over many exchanges.
+        let bytes = self.exchange_bytes.max(self.unread().len());
+        if bytes > self.framing.max_exchange_megabytes * 1_000_000 {
             Err(PipeError::Flooded)
         } else {
             Ok(())

@@ -17,12 +17,12 @@ pub(crate) use stormglass_external::SubprocessFailure;
 use stormglass_sim::time::Span;
 
 use crate::Secrets;
+use crate::process::MAX_SUBPROCESS_ANSWER;
 use crate::process::{ChildProcess, Framing, PipeError};
 use crate::values::{quoted, without_constants};
 
-const MAX_EXCHANGE_MEGABYTES: usize = 8;
 pub(crate) const FRAMING: Framing =
-    Framing { terminator: "\nend\n", max_exchange_megabytes: MAX_EXCHANGE_MEGABYTES };
+    Framing { terminator: "\nend\n", max_exchange_megabytes: MAX_SUBPROCESS_ANSWER };
 const HEARTBEAT: &str = r#"{"comp":null,"tuple":[],"task":-1,"stream":"__heartbeat","id":"0"}"#;
 /// Number of lines, and of characters in a line, that an error quotes.
 const QUOTED_LINES: usize = 8;
@@ -340,7 +340,7 @@ impl Connection {
                  `topology.storm.timeout`"
             ),
             PipeError::Flooded => format!(
-                "the subprocess has written more than {MAX_EXCHANGE_MEGABYTES} MB for one request; \
+                "the subprocess has written more than {MAX_SUBPROCESS_ANSWER} MB for one request; \
                  it may emit or log in an endless loop"
             ),
         }

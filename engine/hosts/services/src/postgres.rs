@@ -13,6 +13,7 @@ use rustix::process::Signal;
 use self::backend::{Backend, Message, PROTOCOL_3, Silence};
 use self::server::{ADMIN, APPLICATION, Cluster, Server};
 use self::session::{Session, Stage, Transaction};
+use crate::budget::Budget;
 use crate::service::{CallKind, DATABASE, Decision, POSTGRES_TLS, Service, ServiceEvent};
 use crate::tables::{Tables, changes};
 
@@ -53,17 +54,20 @@ impl Postgres {
         Ok(Postgres { cluster: Cluster::create(file, schema)?, started: AtomicU64::new(0) })
     }
 
-    /// Starts a server for one run. `seed` determines the results of `random()`.
+    /// Starts a server for one run. `seed` determines the results of `random()`. `budget` limits
+    /// each answer, and the rows of all tables.
     ///
     /// # Errors
     /// If it does not start.
-    pub fn start(&self, seed: u64) -> Result<Box<dyn Service>, String> {
+    pub fn start(&self, seed: u64, budget: Budget) -> Result<Box<dyn Service>, String> {
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let (server, admin) = self.cluster.start_copy(&number.to_string())?;
+        let mut reader = server.connect(APPLICATION, &self.cluster.database)?;
+        reader.budget = budget;
         Ok(Box::new(Database {
             sessions: BTreeMap::new(),
             admin,
-            reader: server.connect(APPLICATION, &self.cluster.database)?,
+            reader,
             server,
             name: self.cluster.database.clone(),
             requested_name: None,
@@ -310,6 +314,7 @@ impl Database {
         if let Some(error) = backend.answers.iter().find(|answer| answer.kind == b'E') {
             return Err(format!("PostgreSQL refuses a connection: {}", error.field(b'M')));
         }
+        backend.budget = self.reader.budget;
         let mixed = self.seed.wrapping_mul(1_000_003).wrapping_add(id) % 1_000_000_007;
         backend.query(&format!("SELECT setseed({mixed} / 1000000007.0)"))?;
         self.session(id).backend = Some(backend);

@@ -1,5 +1,6 @@
 //! Takes the place of `postgres` on systems without Unix sockets and signals.
 
+use crate::budget::Budget;
 use crate::service::Service;
 
 #[derive(Debug)]
@@ -14,7 +15,7 @@ impl Postgres {
         Err("a database needs Linux or macOS".into())
     }
 
-    pub fn start(&self, _: u64) -> Result<Box<dyn Service>, String> {
+    pub fn start(&self, _: u64, _: Budget) -> Result<Box<dyn Service>, String> {
         unreachable!("no value of this type is created")
     }
 }

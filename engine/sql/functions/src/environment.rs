@@ -10,6 +10,9 @@ pub trait Environment {
     /// Returns the wall clock in milliseconds since 1970.
     fn now(&self) -> i64;
     fn random(&self) -> u64;
+    /// Counts one of many rows that a step makes from one row toward the limits of the run. A later
+    /// filter can drop them all, so that no emitted tuple shows the work.
+    fn count_row(&self) {}
 }
 
 /// The environment outside of a task, where nothing may depend on the clock or on random numbers.
@@ -50,6 +53,9 @@ impl<C: Collector + ?Sized> Environment for TaskEnvironment<'_, C> {
     }
     fn random(&self) -> u64 {
         self.collector.borrow_mut().random()
+    }
+    fn count_row(&self) {
+        self.collector.borrow_mut().count_added_items(1);
     }
 }
 

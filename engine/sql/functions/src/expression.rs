@@ -96,9 +96,6 @@ impl PartialEq for UserCall {
     }
 }
 
-/// Maximum number of nodes in an expression.
-pub const MAX_EXPRESSION_SIZE: usize = 50_000;
-
 pub const EQUAL: Operation = Operation::Compare([false, true, false]);
 pub const AT_LEAST: Operation = Operation::Compare([false, true, true]);
 pub const AT_MOST: Operation = Operation::Compare([true, true, false]);

@@ -9,6 +9,7 @@
 //! * [`aggregate`] functions fold rows into accumulators.
 //! * A [`user_function`] calls the user's implementation, or a `stub` if there is none.
 //! * [`dice`] provides seeded random numbers outside of a simulation.
+//! * [`limits`] has the limits on scripts.
 
 pub mod aggregate;
 pub mod cast;
@@ -18,6 +19,7 @@ pub mod decimal;
 pub mod dice;
 pub mod environment;
 pub mod expression;
+pub mod limits;
 mod regex;
 pub mod scalar;
 mod stub;

@@ -7,10 +7,10 @@ use std::sync::PoisonError;
 
 use SqlType::*;
 
+use crate::limits::MAX_STRING_LENGTH;
+
 /// Maximum length of a `VARCHAR`, which is the length of `STRING`.
 pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
-/// Maximum length of a string that a function returns or that a `CHAR` is padded to.
-const MAX_RESULT_LENGTH: usize = 1 << 24;
 pub const MAX_PRECISION: u8 = 38;
 
 /// The type of a column or an expression.
@@ -85,11 +85,11 @@ impl<T: Ord> Interner<T> {
 
 pub const STRING: SqlType = Varchar(MAX_VARCHAR);
 
-/// Rejects a string longer than [`MAX_RESULT_LENGTH`].
+/// Rejects a string longer than [`MAX_STRING_LENGTH`].
 pub(crate) fn check_length(length: usize) -> Result<(), String> {
-    match length > MAX_RESULT_LENGTH {
+    match length > MAX_STRING_LENGTH {
         true => {
-            Err(format!("a string of length {length} exceeds the limit of {MAX_RESULT_LENGTH}"))
+            Err(format!("a string of length {length} exceeds the limit of {MAX_STRING_LENGTH}"))
         }
         false => Ok(()),
     }
@@ -194,7 +194,7 @@ impl SqlType {
                     (1..=u32::from(MAX_PRECISION)).contains(&precision) && scale <= precision;
                 return fits.then_some(Decimal(precision as u8, scale as u8));
             }
-            "CHAR" => Char(length(1, MAX_RESULT_LENGTH as u32)?),
+            "CHAR" => Char(length(1, MAX_STRING_LENGTH as u32)?),
             "VARCHAR" => Varchar(length(MAX_VARCHAR, MAX_VARCHAR)?),
             "STRING" => STRING,
             "BYTES" | "BINARY" | "VARBINARY" => Bytes,

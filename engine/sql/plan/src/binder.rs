@@ -5,9 +5,8 @@ use std::sync::Arc;
 use stormglass_sql_functions::cast;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::DAY;
-use stormglass_sql_functions::expression::{
-    EQUAL, Expression, MAX_EXPRESSION_SIZE, Operation, UserCall,
-};
+use stormglass_sql_functions::expression::{EQUAL, Expression, Operation, UserCall};
+use stormglass_sql_functions::limits::MAX_EXPRESSION_SIZE;
 use stormglass_sql_functions::scalar::time::{cuts_time, fine_time_arguments, has_fine_type};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::user_function::UserFunction;

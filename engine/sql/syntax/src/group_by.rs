@@ -1,18 +1,17 @@
 //! Parser for `GROUP BY`, with `GROUPING SETS`, `ROLLUP` and `CUBE`.
 
 use crate::tokens::{Parser, Token};
+
 use crate::{Expr, SqlResult, TextRange, fail_at};
+use stormglass_sql_functions::limits::MAX_GROUPING_SETS;
 
 /// Grouping sets, as indices into the list of all keys.
 type Sets = Vec<Vec<usize>>;
 
-/// Maximum number of grouping sets. Each input row is copied once per set.
-const MAX_SETS: usize = 4_096;
-
 /// Returns the union of each set of `left` with each set of `right`.
 fn product(left: &Sets, right: &Sets, location: &TextRange) -> SqlResult<Sets> {
-    if left.len() * right.len() > MAX_SETS {
-        let message = format!("GROUP BY has more than {MAX_SETS} grouping sets");
+    if left.len() * right.len() > MAX_GROUPING_SETS {
+        let message = format!("GROUP BY has more than {MAX_GROUPING_SETS} grouping sets");
         return fail_at(location, message, "list the needed ones in GROUPING SETS");
     }
     Ok(left.iter().flat_map(|a| right.iter().map(move |b| [&a[..], b].concat())).collect())

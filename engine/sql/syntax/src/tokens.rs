@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use stormglass_sim::settings::SettingsError;
+use stormglass_sql_functions::limits::{MAX_CHAIN, MAX_NESTING};
 use stormglass_sql_functions::user_function::UserFunction;
 
 use crate::statements::{ObjectName, ParserFindings};
@@ -91,11 +92,6 @@ const RESERVED: [&str; 51] = [
     "WINDOW",
     "WITH",
 ];
-
-/// Maximum nesting depth of expressions and queries.
-const MAX_DEPTH: usize = 60;
-/// Maximum number of binary operators above any operand, as in `a OR b OR c`.
-const MAX_HEIGHT: usize = 200;
 
 /// A method of the parser `P` that reads a `T`.
 type Rule<P, T> = fn(&mut P) -> SqlResult<T>;
@@ -474,8 +470,8 @@ impl<'a> Parser<'a> {
     /// Counts a binary operator, which makes the tree on its left deeper.
     pub(super) fn chain(&mut self) -> SqlResult {
         self.height += 1;
-        if self.height > MAX_HEIGHT {
-            let message = format!("more than {MAX_HEIGHT} operators are chained here");
+        if self.height > MAX_CHAIN {
+            let message = format!("more than {MAX_CHAIN} operators are chained here");
             let help = "group them in parentheses, or use IN, CONCAT or a view";
             return fail_at(&self.last_location(), message, help);
         }
@@ -530,13 +526,13 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    /// Runs `parse` one nesting level deeper. Fails beyond [`MAX_DEPTH`].
+    /// Runs `parse` one nesting level deeper. Fails beyond [`MAX_NESTING`].
     pub(super) fn nested<T>(
         &mut self,
         parse: impl FnOnce(&mut Self) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} expressions are nested here");
+        if self.depth == MAX_NESTING {
+            let message = format!("more than {MAX_NESTING} expressions are nested here");
             return fail_at(&self.location(), message, "name a part of it in a WITH clause");
         }
         let outer = std::mem::take(&mut self.height);

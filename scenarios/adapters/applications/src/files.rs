@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_instances::folder::{RunFolder, is_log};
+use stormglass_services::budget::{Budget, footprint};
 
 use crate::outcome::EFFECTS;
 use crate::rows::{Row, from_text};
@@ -14,7 +15,7 @@ use crate::rows::{Row, from_text};
 pub(crate) struct Files {
     /// The path of the file whose sink is [`EFFECTS`].
     effects: String,
-    sizes: BTreeMap<String, u64>,
+    pub(crate) sizes: BTreeMap<String, u64>,
     /// The names of the logs and the binary files that have changed, which are no sinks.
     pub(crate) skipped: BTreeSet<String>,
     /// For each file that has changed since the input began, each size and its index in the
@@ -72,7 +73,12 @@ impl Files {
         true
     }
 
-    pub(crate) fn sinks(&mut self, folder: &RunFolder) -> BTreeMap<String, Vec<Row>> {
+    /// Returns the rows of each sink, unless they exceed the budget.
+    pub(crate) fn sinks(
+        &mut self,
+        folder: &RunFolder,
+        mut budget: Budget,
+    ) -> Result<BTreeMap<String, Vec<Row>>, String> {
         let mut sinks = BTreeMap::<_, Vec<_>>::new();
         for (path, writes) in &self.writes {
             let bytes = folder.read(path);
@@ -80,6 +86,8 @@ impl Files {
                 self.skipped.insert(self.sink(path));
                 continue;
             }
+            budget.charge(footprint(&bytes));
+            budget.check()?;
             let (rows, mut end) = (sinks.entry(self.sink(path)).or_default(), 0);
             for line in bytes.split_inclusive(|byte| *byte == b'\n') {
                 end += line.len() as u64;
@@ -88,7 +96,7 @@ impl Files {
                 rows.push(Row { key: ().into(), value, written: write.map(|(_, index)| *index) });
             }
         }
-        sinks
+        Ok(sinks)
     }
 }
 

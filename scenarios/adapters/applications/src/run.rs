@@ -15,6 +15,7 @@ use stormglass_kafka_wire::broker::{Served, WireBroker};
 use stormglass_kafka_wire::clients::Client;
 use stormglass_kafka_wire::cluster::{Cluster, Outage};
 use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_services::budget::{Budget, ITEM_BYTES, footprint};
 use stormglass_services::postgres::Postgres;
 use stormglass_services::service::{Decision, Service};
 use stormglass_sim::hash::{Digest, Mixer};
@@ -36,6 +37,7 @@ use crate::quiet::{Progress, is_changelog, partitions_of};
 use crate::routes::Connection;
 use crate::rows::{self, Row};
 
+mod budget;
 mod calls;
 mod connections;
 mod faults;
@@ -152,6 +154,7 @@ pub(crate) struct Run<'a> {
     /// The index in the history of each effect of a service, by its id.
     effects: BTreeMap<(System, u64), usize>,
     files: Files,
+    budget: Budget,
     /// The faults that are due and wait for their trigger.
     armed: Vec<ArmedFault>,
     progress: Progress,
@@ -228,6 +231,7 @@ impl<'a> Run<'a> {
             services: BTreeMap::new(),
             effects: BTreeMap::new(),
             files: Files::new(job.effects_path()),
+            budget: budget::for_input(input),
             armed: Vec::new(),
             progress,
             supervisor: match job.platform {
@@ -302,6 +306,7 @@ impl<'a> Run<'a> {
     }
 
     fn note(&mut self, instance: Option<usize>, event: ApplicationEvent) {
+        self.budget.charge(ITEM_BYTES);
         self.record.history.push(HistoryEntry { at: self.now(), instance, broker: None, event });
     }
 
@@ -313,6 +318,7 @@ impl<'a> Run<'a> {
     /// Advances to the next event of the instances, the network, the broker or the agenda.
     fn step(&mut self) -> Result<(), String> {
         self.serve();
+        self.budget.check()?;
         let deadline = (self.broker.next_deadline() - self.instances.epoch()).max(0) as u64;
         let due = self.agenda.keys().next().expect("a check is always due").0;
         let mut until = due.min(Instant::ZERO + Span::millis(deadline)).max(self.now());
@@ -329,7 +335,10 @@ impl<'a> Run<'a> {
         if at > self.now() {
             self.network.run_until(at);
         }
-        events.into_iter().try_for_each(|event| self.on_instance_event(event))?;
+        for event in events {
+            self.on_instance_event(event)?;
+            self.budget.check()?;
+        }
         while let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= at) {
             let action = entry.remove();
             self.perform(action);
@@ -387,6 +396,7 @@ impl<'a> Run<'a> {
         let line = without_colours(&line);
         (self.on_line)(self.now(), instance, &line);
         if self.job.printed.as_ref().is_some_and(|text| line.contains(text)) {
+            self.budget.charge(footprint(line.as_bytes()));
             self.printed_effects.push(line);
             self.progress.wrote = self.now();
             return;
@@ -409,7 +419,9 @@ impl<'a> Run<'a> {
     /// Lets the brokers handle all pending requests. A fault on a request is injected before the
     /// response.
     fn serve(&mut self) {
-        while let Some(served) = self.broker.serve(self.wall_clock()) {
+        while self.budget.check().is_ok()
+            && let Some(served) = self.broker.serve(self.wall_clock())
+        {
             let owner = served.connection.map(|connection| self.connections[&connection].instance);
             for event in &served.events {
                 self.on_broker_event(event.clone(), owner, served.connection);
@@ -446,6 +458,7 @@ impl<'a> Run<'a> {
                 self.record.missing_topics.insert(topic.clone());
                 return;
             }
+            (BrokerEvent::Appended { first, .. }, _) => self.charge_batch(first),
             (&mut BrokerEvent::Replaced { broker }, _) => {
                 return self.note_of_broker(broker, ApplicationEvent::Broker(event));
             }
@@ -479,6 +492,9 @@ impl<'a> Run<'a> {
         self.follow_control_plane();
         self.scan_files(None);
         self.check_silent_connections();
+        if let Err(reason) = self.measured_budget().check() {
+            self.ending = Some(Ending::Failed(reason));
+        }
         if self.ending.is_some() {
             return;
         }
@@ -522,6 +538,10 @@ impl<'a> Run<'a> {
 
     /// Returns the committed rows of each sink, in the order in which they were written.
     fn sinks(&self) -> BTreeMap<String, Vec<Row>> {
+        // Rows would multiply the memory, and such a run is not compared.
+        if self.budget.check().is_err() {
+            return BTreeMap::new();
+        }
         let (topics, registry) = (self.broker.topics(), &self.broker.registry);
         let mut requests = BTreeMap::new();
         for (index, entry) in self.record.history.iter().enumerate() {

@@ -13,6 +13,7 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
 use super::{Profile, Role, ServiceSpec, Target, Time};
+use crate::limits::MAX_WORKERS;
 
 /// Maximum number of stores. Each is one bit in the set of a file's holders.
 const MAX_STORES: u16 = 64;
@@ -69,7 +70,7 @@ pub struct ClusterSettings {
     #[setting(default = Profile::Catalog, structural)]
     pub profile: Profile,
     /// Number of worker machines, each with one supervisor.
-    #[setting(default = 4, range = 1..=10_000)]
+    #[setting(default = 4, range = 1..=MAX_WORKERS)]
     pub workers: u16,
     /// Number of worker processes on each worker machine.
     #[setting(default = 1, range = 1..=1_000)]
@@ -304,12 +305,12 @@ pub struct Phases {
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LimitSettings {
-    /// Maximum number of events: messages, timers and tuples. If absent, 10 million, plus 1,000
-    /// per record, 4 per byte of input, and an allowance for the planned virtual time.
+    /// Maximum number of events: messages, timers and tuples. If absent, the standard limit, plus
+    /// 1,000 per record, 4 per byte of input, and an allowance for the planned virtual time.
     #[setting(default)]
     pub events: Option<u64>,
-    /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
-    /// plus 8kB per record and 64 times the size of the input.
+    /// Maximum memory for state, tuples and output, as estimated by the simulation. If absent, the
+    /// standard limit, plus 8kB per record and 64 times the size of the input.
     #[setting(default, not_drawn = "a run that reaches a limit is inconclusive")]
     pub memory: Option<Size>,
 }

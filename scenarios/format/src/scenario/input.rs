@@ -16,9 +16,6 @@ pub(super) mod pace;
 pub(super) mod scale;
 pub(super) mod topic;
 
-/// Maximum number of generated records. A run holds all of them in memory.
-pub const MAX_RECORDS: u64 = 50_000_000;
-
 /// The input: records that arrive evenly, round-robin over the partitions. Set `csv`, `jsonl`,
 /// `words`, `generator` or `topic`.
 #[settings]

@@ -13,6 +13,7 @@ use stormglass_external::values::StormFields;
 use stormglass_sim::settings::{SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Span;
 
+use crate::limits::MAX_SUBPROCESSES;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ComponentInput, ComponentRole, ComponentSpec, Scenario, StormGrouping};
 
@@ -22,8 +23,6 @@ pub const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "val
 pub const KAFKA_TOPIC: &str = "topic";
 /// The Storm setting for the interval of tick tuples, in seconds.
 pub const TICKS: &str = "topology.tick.tuple.freq.secs";
-/// Maximum number of processes of a run.
-const MAX_SUBPROCESSES: u64 = 200;
 
 /// Adds the spout or bolt with this name, which is a subprocess, without its inputs.
 pub type AddSubprocess<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Added<'b> + 'a;

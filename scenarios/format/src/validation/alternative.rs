@@ -8,11 +8,9 @@ use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::{Between, Share};
 
 use crate::host::JobLoader;
+use crate::limits::MAX_COMBINATIONS;
 use crate::problem::Diagnostic;
 use crate::scenario::{Alternative, DrawSpec, Scenario};
-
-/// Maximum number of combinations per scenario, since all are validated at parse time.
-const MAX_COMBINATIONS: usize = 512;
 
 /// Returns the alternatives without duplicates. A draw can repeat an alternative to give it more
 /// weight.

@@ -2,12 +2,9 @@
 
 use stormglass_sim::settings::check_range;
 
+use crate::limits::{MAX_RECORDS, MAX_VOCABULARY};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::MAX_RECORDS;
 use crate::scenario::{InputSettings, InputSource, Pace};
-
-/// Maximum size of the vocabulary. Its table has 8 bytes per word.
-const MAX_VOCABULARY: u32 = 1_000_000;
 
 /// Checks one input topic, as it is simulated. Error paths are relative to the topic's key.
 pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {

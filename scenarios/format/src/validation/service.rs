@@ -17,11 +17,10 @@ use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
 use super::source;
+use crate::limits::MAX_SERVICE_NODES;
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::ServiceSpec;
 use crate::scenario::{Medium, RecoveryMechanism, Role, Scenario, Target};
-
-const MAX_PROCESSES: u32 = 1_000;
 
 /// The roles that are services, each with the kinds that it can have.
 const ROLE_KINDS: [(Role, &[&str]); 3] = [
@@ -84,9 +83,9 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         check_range(&format!("services.{name}.nodes"), service.nodes, 1..)?;
     }
     match scenario.cluster.members(Role::Service) {
-        0..=MAX_PROCESSES => Ok(()),
+        0..=MAX_SERVICE_NODES => Ok(()),
         processes => {
-            let help = format!("write at most {MAX_PROCESSES} `nodes` in all");
+            let help = format!("write at most {MAX_SERVICE_NODES} `nodes` in all");
             invalid("services", format!("{processes} processes are too many"), help)
         }
     }

@@ -26,6 +26,9 @@ const CROWDED_NULL_PERCENT: u64 = 20;
 /// Maximum number of databases or tables that match the pattern of a source.
 const SHARDS: u64 = 3;
 
+/// Maximum length of an array or a map. Nested ones have at most its square of elements in all.
+const MAX_ELEMENTS: usize = 100;
+
 /// The parameters for generating one row.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RowDraw {
@@ -41,6 +44,8 @@ pub(super) struct RowDraw {
     pub(super) is_required: bool,
     /// Whether the value is a part of the table's key, and so follows from the entity.
     pub(super) is_key: bool,
+    /// Number of further values that the enclosing arrays and maps have in the place of this one.
+    pub(super) siblings: usize,
 }
 
 /// The values that the conditions on a slot suggest.
@@ -332,15 +337,19 @@ impl<'a> ValueSource<'a> {
         let length = length.unwrap_or_else(|| {
             self.random.between((row.passes || definition.is_required).into(), 3) as usize
         });
+        // The lengths of nested collections multiply.
+        let copies = row.siblings + 1;
+        let length = length.min(MAX_ELEMENTS).min(MAX_ELEMENTS * MAX_ELEMENTS / copies);
+        let row = RowDraw { is_required: true, siblings: copies * length.max(1) - 1, ..row };
         // The parts are an array's element, or a map's key and value.
-        let (row, first) = (RowDraw { is_required: true, ..row }, definition.parts[0].1);
+        let first = definition.parts[0].1;
         let Some((_, value)) = definition.parts.get(1) else {
-            return list((0..length.min(100)).map(|_| self.draw(first, row)));
+            return list((0..length).map(|_| self.draw(first, row)));
         };
         // A map has the keys that the queries ask for.
         let has_all = row.passes || self.slots.any(*value, &|at| self.slots[at].is_required);
         let mut keys = if has_all { self.choices(first).all.clone() } else { Vec::new() };
-        for _ in keys.len()..length.min(100) {
+        for _ in keys.len()..length {
             let key = self.draw(first, row);
             if !keys.contains(&key) {
                 keys.push(key);

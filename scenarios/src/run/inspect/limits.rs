@@ -3,12 +3,13 @@
 //! Both are counted by the simulation, not read from the operating system, so a run ends at the
 //! same event on every machine. Memory is an estimate: the state of all tasks, plus all that was
 //! emitted or added to state since the last checkpoint, commit or restart. Channels, open
-//! transactions and checkers may hold that much.
+//! transactions and checkers may hold that much. The world adds the outputs of sinks, which stay.
 //!
 //! The world keeps a running total of these bytes, called *charged*, which never decreases.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
+use stormglass_format::limits::{MAX_RUN_EVENTS, MAX_RUN_MEMORY};
 use stormglass_inputs::records;
 use stormglass_sim::node::Work;
 use stormglass_sim::time::{Instant, Span};
@@ -20,8 +21,6 @@ use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::injection_time;
 use crate::run::setup::Setup;
 
-/// Default limits of a run without input.
-const BASE: Work = Work { events: 10_000_000, bytes: 1_000_000_000 };
 /// Additional allowance for each input record.
 const PER_RECORD: Work = Work { events: 1_000, bytes: 8_000 };
 /// Additional allowance for each byte of the input.
@@ -29,8 +28,9 @@ const PER_BYTE: Work = Work { events: 4, bytes: 64 };
 /// Additional events per machine, task and planned second, for heartbeats and checkpoints.
 const IDLE_EVENTS: u64 = 100;
 const MAX_IDLE_EVENTS: u64 = 200_000_000;
-/// Number of copies of the state: in the task, in the oracle, and in snapshots.
-const STATE_COPIES: u64 = 3;
+/// Number of copies of the state: in the task, in the oracle, and in the snapshots that are
+/// retained or being made.
+const STATE_COPIES: u64 = 6;
 
 /// The limits of a run, and its use of memory.
 #[derive(Clone, Debug, Default)]
@@ -53,8 +53,8 @@ impl Limits {
     pub(crate) fn new(setup: &Setup) -> Limits {
         let (stated, default) = (setup.scenario.limits, allowance(setup));
         let max = Work {
-            events: stated.events.unwrap_or(BASE.events + default.events),
-            bytes: stated.memory.map_or(BASE.bytes + default.bytes, |size| size.0),
+            events: stated.events.unwrap_or(MAX_RUN_EVENTS + default.events),
+            bytes: stated.memory.map_or(MAX_RUN_MEMORY + default.bytes, |size| size.0),
         };
         Limits { max, ..Limits::default() }
     }

@@ -15,6 +15,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
+use stormglass_format::limits::MAX_RANGE_VALUES;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Override;
 use stormglass_sim::time::Span;
@@ -23,7 +24,6 @@ use stormglass_sim::units::{Bandwidth, Names, Rate, Share, Size, Text, UnitError
 #[cfg(test)]
 mod tests;
 
-const MAX_RANGE_VALUES: u64 = 1_000;
 const SYNTAX_HELP: &str = "write KEY=VALUES, such as checkpoint.interval=500ms..60s:log12 or \
                            state.backend=file,log,embedded";
 
@@ -85,7 +85,7 @@ pub struct Grid {
 impl Grid {
     /// Returns the number of cells, which is 1 if there are no axes.
     pub fn cells(&self) -> usize {
-        self.axes.iter().map(|axis| axis.points.len()).product()
+        self.axes.iter().map(|axis| axis.points.len()).fold(1, usize::saturating_mul)
     }
 
     /// Returns the points of a cell, one per axis.

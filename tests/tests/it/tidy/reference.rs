@@ -5,6 +5,7 @@
 //! around these parts is written by hand.
 
 mod commands;
+mod limits;
 mod markdown;
 mod scenario_keys;
 mod sql;
@@ -72,6 +73,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
     Ok(match name {
         "commands" => commands::page(&cli::definition("stormglass")),
         "exit-codes" => exit_codes(),
+        "limits" => limits::page(),
         "verdicts" => glossary("verdict", Verdict::NAMES, Verdict::DOCS)?,
         "invariants" => glossary("invariant", Invariant::NAMES, Invariant::DOCS)?,
         "inconclusive-reasons" => reasons("Why", Why::NAMES)?,

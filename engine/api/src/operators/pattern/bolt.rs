@@ -23,6 +23,10 @@ use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
 
+/// Memory for one event of a partial match, in values, as measured. The matcher, the old and the
+/// new state, the audit and a snapshot each have a copy.
+const VALUES_PER_EVENT: usize = 16;
+
 /// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
 pub struct PatternBolt {
@@ -194,7 +198,9 @@ impl Bolt for PatternBolt {
                 self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
             }
             last_time = Some(time);
+            let taken = matcher.taken_events();
             let (matches, started) = matcher.on_event(&plan, time, row)?;
+            cx.count_added_items(VALUES_PER_EVENT * matcher.taken_events().saturating_sub(taken));
             any_started |= started;
             // Set a timer, so that a partial match times out even if no further event arrives.
             if let Some(within) = plan.automaton.within

@@ -160,6 +160,11 @@ impl Matcher {
         Value::List(Arc::new(lists.into_iter().map(|list| Value::List(Arc::new(list))).collect()))
     }
 
+    /// Returns the number of events in all partial matches, which can grow exponentially.
+    pub(super) fn taken_events(&self) -> usize {
+        self.partial.0.iter().map(|partial| partial.path.len()).sum()
+    }
+
     pub(super) fn from_value(value: &Value, automaton: &Automaton) -> Matcher {
         let [events, partial, complete] = value.items() else { return Matcher::new(automaton) };
         let event = |[number, time, row]: &[Value; 3]| BufferedEvent {

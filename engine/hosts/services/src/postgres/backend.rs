@@ -11,6 +11,8 @@ use std::os::unix::net::UnixStream;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::budget::{Budget, footprint};
+
 /// Real time in which a backend must send something.
 const TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
 pub(super) const PROTOCOL_3: u32 = 3 << 16;
@@ -86,6 +88,8 @@ pub(super) struct Backend {
     pub(super) is_copying: bool,
     pub(super) process_id: i32,
     pub(super) answers: Vec<Message>,
+    /// Limits the answers of each [`Backend::read`].
+    pub(super) budget: Budget,
 }
 
 /// Whether `ReadyForQuery` answers a message: `Query`, `Sync` and `FunctionCall`.
@@ -112,6 +116,7 @@ impl Backend {
             is_copying: false,
             process_id: 0,
             answers: Vec::new(),
+            budget: Budget::new(u64::MAX),
         };
         backend.read()?;
         Ok(backend)
@@ -150,6 +155,7 @@ impl Backend {
     /// Adds to `answers` until the backend is silent.
     pub(super) fn read(&mut self) -> Result<Silence, String> {
         let mut is_open = true;
+        let mut budget = self.budget;
         while !self.is_done() && !self.is_copying {
             let Some(message) = Message::take(&mut self.input) else {
                 if !is_open {
@@ -158,6 +164,12 @@ impl Backend {
                 is_open = self.transfer()?;
                 continue;
             };
+            budget.charge(footprint(&message.body));
+            if let Err(reason) = budget.check() {
+                // The rest of the answer may be endless.
+                _ = self.socket.shutdown(Shutdown::Both);
+                return Err(reason);
+            }
             if message.kind != b'N' || message.field(b'V') != "LOG" {
                 self.on_answer(message);
             } else if message.field(b'M').contains("still waiting for") {

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::backend::Backend;
+use crate::budget::footprint;
 use crate::service::StoredRow;
 use crate::tables::{Tables, sink_name};
 
@@ -37,11 +38,14 @@ pub(super) fn read(admin: &mut Backend) -> Result<Option<Tables>, String> {
         return Ok(None);
     }
     let mut tables = Tables::new();
+    let mut budget = admin.budget;
     for table in admin.query(TABLES)? {
         let (name, mut rows) = (&table[0], Vec::new());
         let unreadable = |error| format!("the table {name} cannot be read: {error}");
         let key_columns: Vec<String> = serde_json::from_str(&table[1]).map_err(unreadable)?;
         for row in admin.query(&format!("SELECT xmin, to_jsonb(r.*) FROM {name} r"))? {
+            budget.charge(footprint(row[1].as_bytes()));
+            budget.check()?;
             let mut value: Map<_, _> = serde_json::from_str(&row[1]).map_err(unreadable)?;
             let key =
                 Map::from_iter(key_columns.iter().filter_map(|name| value.remove_entry(name)));

@@ -19,7 +19,8 @@ fn postgres(schema: &str) -> Option<Postgres> {
 
 /// Returns the events of a script, and its rows. A line that starts with `!` fails its commit.
 fn play(postgres: &Postgres, script: &[&str]) -> (Vec<(u64, ServiceEvent)>, String) {
-    let (mut database, mut events) = (postgres.start(0).unwrap(), Vec::new());
+    let (mut database, mut events) =
+        (postgres.start(0, Budget::new(u64::MAX)).unwrap(), Vec::new());
     database.begin_input(false).unwrap();
     for id in 1..=4 {
         database.open(id, "db:5432");

@@ -446,6 +446,7 @@ impl ChainPass<'_> {
                 let Some((time, windows)) = &calc.windows else { return calculate(&[]) };
                 let Some(time) = row[*time].as_int() else { return Ok(()) };
                 windows.assign(time).try_for_each(|(start, end)| {
+                    environment.count_row();
                     let last = windows.zone.map_or(end - 1, |zone| zone.to_instant(end - 1));
                     calculate(&[start, end, last])
                 })
@@ -461,6 +462,7 @@ impl ChainPass<'_> {
             Stage::Unnest(unnest) => {
                 let collection = unnest.collection.eval_in(row, environment)?;
                 unnest.join(row.to_vec(), &collection, &mut |row| {
+                    environment.count_row();
                     self.apply(rest, &row, tuples, emit)
                 })
             }

@@ -11,6 +11,7 @@ use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::limits::MAX_REPEATS;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_operators::pattern::{
     MatchExpr, MatchRef, MatchSelector, MatchSpec, Stage, stage_name,
@@ -24,9 +25,6 @@ use super::Planner;
 use super::aggregation::bind_aggregate;
 use crate::binder::Binder;
 use crate::relation::{Operator, Relation};
-
-/// Maximum count in a quantifier. The pattern has one state per repetition.
-const MAX_REPEATS: usize = 10_000;
 
 impl Planner<'_> {
     pub(super) fn plan_match(

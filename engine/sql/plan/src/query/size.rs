@@ -1,13 +1,9 @@
 //! The limit on the size of a plan.
 
+use stormglass_sql_functions::limits::{MAX_OPERATORS, MAX_PLAN_DEPTH};
 use stormglass_sql_syntax::{SqlResult, TextRange, fail_at};
 
 use crate::relation::Relation;
-
-/// Maximum number of operators of a query, with those of its views.
-const MAX_OPERATORS: usize = 2000;
-/// Maximum number of operators between a table and the result.
-const MAX_PLAN_DEPTH: usize = 200;
 
 /// Refuses a plan that would take too much time or stack. Each use of a view is a copy of it.
 pub(super) fn check_size(relation: &Relation, location: &TextRange) -> SqlResult {

@@ -33,7 +33,7 @@ impl Run<'_> {
         if !self.services.contains_key(&system) {
             let declared = self.job.services.clone();
             let mut service = match system {
-                System::Database => (self.postgres)()?.start(self.plan.seed)?,
+                System::Database => (self.postgres)()?.start(self.plan.seed, self.budget)?,
                 System::Embedded => Box::new(EmbeddedDatabase::default()),
                 _ => Box::new(HttpStubs::new(declared.stubs, declared.idempotency_key)),
             };
@@ -198,9 +198,18 @@ impl Run<'_> {
     }
 
     /// Reads the sinks that are no topics into the record of the run. Returns false if a lock hides
-    /// some. Only a change of a compared sink is progress, because a scheduler may write for ever.
+    /// some, or they exceed the budget. Only a change of a compared sink is progress, because a
+    /// scheduler may write for ever.
     pub(super) fn read_systems(&mut self) -> bool {
-        let mut all = vec![(System::File, self.files.sinks(self.instances.folder()))];
+        let budget = self.measured_budget();
+        let files = budget.check().and_then(|()| self.files.sinks(self.instances.folder(), budget));
+        let mut all = match files {
+            Ok(files) => vec![(System::File, files)],
+            Err(reason) => {
+                self.ending = Some(Ending::Failed(reason));
+                return false;
+            }
+        };
         for system in Vec::from_iter(self.services.keys().copied()) {
             let mut sinks = None;
             self.with_service(system, |service| service.sinks().map(|read| sinks = read));

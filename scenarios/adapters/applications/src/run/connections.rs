@@ -2,9 +2,11 @@
 
 use stormglass_instances::interface::InstanceCommand;
 use stormglass_kafka_wire::broker::Peer;
+use stormglass_services::budget::footprint;
 use stormglass_sim::time::Span;
 
 use super::Run;
+use super::budget::{HTTP_COPIES, RESOURCE_BYTES};
 use crate::network::{Segment, Side};
 use crate::outcome::{Ending, POSTGRES_TLS, System};
 use crate::routes::{Connection, FIRST_BYTES, Route, recognise};
@@ -16,6 +18,7 @@ const FALLBACK: Span = Span::secs(2);
 
 impl Run<'_> {
     pub(super) fn on_connected(&mut self, instance: usize, id: u64, address: String) {
+        self.budget.charge(RESOURCE_BYTES);
         let mut endpoints = self.job.endpoints().into_iter().enumerate();
         let has_port = |(endpoint, _): &(usize, Route)| {
             address.ends_with(&format!(":{}", self.instances.port(instance, *endpoint)))
@@ -139,6 +142,14 @@ impl Run<'_> {
         if let Some(bytes) = bytes.filter(|_| connection.route != Some(Route::Hub)) {
             self.digest.pair(self.network.now().0, id);
             self.digest.bytes(bytes);
+            self.budget.charge(match connection.route {
+                Some(Route::Service(System::Http, _)) => HTTP_COPIES * footprint(bytes),
+                Some(Route::Service(System::Embedded, _)) => footprint(bytes),
+                _ => bytes.len() as u64,
+            });
+        }
+        if self.budget.check().is_err() {
+            return;
         }
         match (&connection.route, bytes) {
             (Some(Route::Kafka(_)), Some(bytes)) => {

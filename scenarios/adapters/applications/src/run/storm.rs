@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
+use stormglass_services::budget::ITEM_BYTES;
 use stormglass_sim::fault::{Fault, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -267,6 +268,7 @@ impl Run<'_> {
             .map_err(|error| format!("the adapter for Storm has sent {json}: {error}"))?;
         let (now, [emit, ack, update, _]) = (self.now(), STORM_POINTS);
         self.digest.bytes(json.as_bytes());
+        self.budget.charge(ITEM_BYTES + json.len() as u64);
         let mut point = None;
         match &event {
             StormEvent::Submitted(topology) => {

@@ -6,7 +6,8 @@ use stormglass_cluster::cluster::buffers::BufferSettings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Size};
 
-use super::{InputSettings, InputSource, MAX_RECORDS};
+use super::{InputSettings, InputSource};
+use crate::limits::MAX_RECORDS;
 use crate::scenario::{Exchange, Scenario};
 
 /// Number of simulated records to aim for when the scale is chosen automatically.

@@ -111,7 +111,7 @@ fn wrong_types_and_missing_units() {
       |                       ^^^^
     "#);
     insta::assert_snapshot!(wrong("cluster.workers = -1"), @r#"
-    mine.toml:4:19: `-1` is not a whole number from 0 to 65535
+    mine.toml:4:19: expected a whole number from 1 to 10000
       |
     4 | cluster.workers = -1
       |                   ^^

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::datetime::zone::Zone;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
+use stormglass_sql_functions::limits::MAX_BATCH_ROWS;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_plan::job::{Insert, WrittenQuery};
 use stormglass_sql_plan::physical::facts::OverCallSite;
@@ -23,9 +24,6 @@ use crate::cell::{Cell, OpenCause};
 use crate::line::Line;
 use crate::table_input::{TableInput, TableRecords};
 
-/// Maximum number of lines that a join or a window function may return.
-const MAX_LINES: usize = 2_000_000;
-
 pub(super) type Evaluated<T> = Result<T, NoBatchResult>;
 
 pub(super) fn unsupported<T>(location: &TextRange, message: &str, help: &str) -> Evaluated<T> {
@@ -33,10 +31,10 @@ pub(super) fn unsupported<T>(location: &TextRange, message: &str, help: &str) ->
 }
 
 pub(super) fn check_size(lines: usize, location: &TextRange) -> Evaluated<()> {
-    if lines <= MAX_LINES {
+    if lines <= MAX_BATCH_ROWS {
         return Ok(());
     }
-    let message = format!("a part of the query can have more than {MAX_LINES} rows");
+    let message = format!("a part of the query can have more than {MAX_BATCH_ROWS} rows");
     unsupported(location, &message, "use fewer records")
 }
 

@@ -6,13 +6,15 @@
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
+use stormglass_sql_functions::limits::MAX_BATCH_BYTES;
 use stormglass_sql_plan::binder::{Binder, Scope};
 use stormglass_sql_plan::relation::Operator;
 use stormglass_sql_syntax::{
     Expr, ExprKind, Ident, Query, QueryBody, Select, SelectItem, SortKey, TextRange,
 };
 
-use super::context::{Context, Evaluated, Moment};
+use super::context::{Context, Evaluated, Moment, unsupported};
+use super::formula::eval_all;
 use super::grid::Grid;
 use super::grouping::{EmptyInput, SelectBlock};
 use super::names::{Names, constant, has_over, parts};
@@ -210,10 +212,21 @@ impl Context<'_> {
         }
         let formulas =
             Vec::from_iter(selected.iter().map(|item| self.formula(&item.value, &item.location)));
-        grid.project(
-            &formulas,
-            Scope(selected.into_iter().map(|item| (None, item.column)).collect()),
-        );
+        let mut computed_bytes = 0;
+        for line in &mut grid.lines {
+            line.cells = eval_all(&formulas, &line.cells);
+            for (item, cell) in selected.iter().zip(&line.cells) {
+                // The copy of a column shares its memory.
+                if item.value.as_column().is_none() {
+                    computed_bytes += cell.exact().map_or(0, |value| value.size());
+                }
+                if computed_bytes > MAX_BATCH_BYTES {
+                    let message = format!("this computes more than {MAX_BATCH_BYTES} bytes");
+                    return unsupported(&item.location, &message, "use fewer records");
+                }
+            }
+        }
+        grid.scope = Scope(selected.into_iter().map(|item| (None, item.column)).collect());
         Ok(())
     }
 
