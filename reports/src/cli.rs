@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::command::guard::OutputGuard;
 use stormglass_harness::command::kinds::{Kinds, needs_cluster};
 use stormglass_harness::command::options::{GlobalOptions, Options};
 use stormglass_harness::command::{JobCommand, print_usage, project_file};
@@ -266,6 +267,7 @@ fn execute_line(
     let options = Options { ends_process, ..parse(&kinds, arguments)? };
     let Cli { mut command, global, .. } = Cli::from_arg_matches(&options.all_matches)?;
     global.apply();
+    let _guard = OutputGuard::new(&options)?;
     if let Some(result) = study_application(&command, &kinds, &classifier, &options) {
         return result;
     }

@@ -81,14 +81,7 @@ pub(crate) fn run_arguments(
     [run, shell::options("set", settings), shell::options("bug", bugs)].concat()
 }
 
-/// Creates an output folder, or checks that an existing one is empty. Called before any run starts.
+/// Creates an output folder before any run starts, so that no result is lost to a bad path.
 pub(crate) fn create_output_folder(folder: &Path) -> Result<(), Error> {
-    let problem = |message: &str| Diagnostic::new(&folder.display().to_string(), message);
-    match std::fs::read_dir(folder).map(|mut entries| entries.next().is_some()) {
-        Ok(true) => Err(problem("this folder is not empty").help("name a new one").into()),
-        Ok(false) => Ok(()),
-        Err(_) => {
-            std::fs::create_dir_all(folder).map_err(|error| Unwritable::new(folder, &error).into())
-        }
-    }
+    std::fs::create_dir_all(folder).map_err(|error| Unwritable::new(folder, &error).into())
 }

@@ -14,6 +14,8 @@ use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::jobs;
 use stormglass_harness::case_file::{self, CaseFile, RUNS_FOLDER};
+use stormglass_harness::command::guard;
+use stormglass_harness::command::job_id::JobId;
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
 use stormglass_multilang::Programs;
@@ -131,6 +133,7 @@ impl Files {
             Files::Folder(folder) => folder.join(name),
             Files::Confined(folder) => confined_path(folder, name)?,
         };
+        guard::check_input(&path)?;
         match open_input(&path) {
             Ok(file) => Ok(file),
             Err(error) => match (error.kind(), catalog::file(name)) {
@@ -341,7 +344,7 @@ pub(crate) fn save_case(
     if requested_path.is_none() && outcome.violations().is_empty() {
         return Ok(None);
     }
-    let path = requested_path.map_or_else(|| case_path(outcome), Path::to_path_buf);
+    let path = requested_path.map_or_else(|| case_path(scenario, outcome), Path::to_path_buf);
     case_file::write(&path, &case_text(Case::new(scenario, outcome)?, kind))
         .map_err(|error| Diagnostic::new(&error.path, error.message))?;
     Ok(Some(path))
@@ -357,9 +360,21 @@ pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
     case.to_json()
 }
 
+/// Returns the identity of a scenario's job.
+pub(crate) fn job_id(scenario: &Scenario) -> JobId {
+    const SELECTING: [&str; 3] =
+        ["project.scripts", "topology.jar.class", "topology.jar.arguments"];
+    let (_, settings) = scenario.origin.for_case().unwrap_or_default();
+    let pairs = settings.iter().filter_map(|setting| setting.split_once('='));
+    let values = pairs.filter(|(key, _)| SELECTING.contains(key)).map(|(_, value)| value);
+    JobId::new(scenario.origin.source(), &scenario.name, &[])
+        .selected_by(values.map(|value| value.trim_matches('"')))
+}
+
 /// Returns the default path of a run's case.
-pub fn case_path(outcome: &RunOutcome) -> PathBuf {
-    Path::new(RUNS_FOLDER).join(case_file::name(&outcome.scenario, outcome.seed, &outcome.bugs))
+pub fn case_path(scenario: &Scenario, outcome: &RunOutcome) -> PathBuf {
+    let name = case_file::name(&job_id(scenario).file_stem(), outcome.seed, &outcome.bugs);
+    Path::new(RUNS_FOLDER).join(name)
 }
 
 /// Sets the source file of an error that has none.

@@ -343,7 +343,7 @@ impl Simulation {
         scenario: &Scenario,
         outcome: &RunOutcome,
     ) -> Result<PathBuf, Diagnostic> {
-        let path = files::case_path(outcome);
+        let path = files::case_path(scenario, outcome);
         let path = folder.join(path.file_name().unwrap_or_default());
         let mut case = Case::new(scenario, outcome)?;
         files::copies::add_to(&mut case, scenario, &self.files, &self.registry);

@@ -7,6 +7,7 @@ use stormglass_studies::failure::regression::RegressionResult;
 
 use crate::text::words::Names;
 
+pub(crate) mod csv;
 pub(crate) mod difference;
 pub mod facts;
 mod finding;

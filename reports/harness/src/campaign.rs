@@ -13,7 +13,7 @@
 #[cfg(feature = "cli")]
 pub mod args;
 #[cfg(feature = "cli")]
-mod baseline;
+pub(crate) mod baseline;
 #[cfg(feature = "cli")]
 pub(crate) mod command;
 pub mod distribution;

@@ -2,6 +2,7 @@
 //!
 //! [`options`] holds the parsed command line, which a [`project_file`] can extend. [`kinds`]
 //! determines the job kind of a path or a case file, whose [`job_reference`] leads to today's job.
+//! A [`job_id`] tells jobs apart, and the [`guard`] checks the outputs before anything runs.
 //! `output` prints the report of a run, and `snapshot` compares the run with stored snapshots.
 
 use std::ffi::OsString;
@@ -15,9 +16,12 @@ use crate::campaign::args::MergeArgs;
 use crate::exit::{CommandResult, ExitStatus};
 use crate::help::CliHelp;
 use crate::job::Result;
+use crate::text::page::printable;
 use crate::{campaign, shell, stderr};
 
 mod explain;
+pub mod guard;
+pub mod job_id;
 pub mod job_reference;
 pub mod kinds;
 pub mod options;
@@ -118,12 +122,18 @@ fn parse_and_execute(root: Command, kinds: &Kinds, words: Vec<OsString>) -> Resu
     }
     let options = project_file::expand(Options::parse(&root.into(), words)?, &[], &[])?;
     options.parsed::<GlobalOptions>()?.apply();
+    let _guard = guard::OutputGuard::new(&options)?;
     JobCommand::from_arg_matches(&options.all_matches)?.execute(kinds, &options)
 }
 
 /// Prints the help, or an error in the arguments.
 pub fn print_usage(error: &clap::Error) -> ExitStatus {
-    // A request for help is not an error, and neither is a closed pipe.
-    let _ = error.print();
+    let text = error.to_string();
+    if printable(&text) == text {
+        // A request for help is not an error, and neither is a closed pipe.
+        let _ = error.print();
+    } else {
+        stderr::write(format_args!("{text}"));
+    }
     if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Passed }
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use stormglass_runner::verdict::Verdict;
 
 use crate::output::{self, Unwritable};
+use crate::text::page::for_terminal;
 
 /// Exit status of a command. The help, the manual and the guide print [`ExitStatus::meaning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +118,7 @@ impl CommandResult {
 
     /// Prints the text and the notes, and returns the exit status. A closed pipe is not an error.
     pub fn print(mut self) -> ExitStatus {
-        match std::io::stdout().lock().write_all(self.text.as_bytes()) {
+        match std::io::stdout().lock().write_all(for_terminal(&self.text).as_bytes()) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                 self.record_write_error(Err(Unwritable::new("standard output".as_ref(), &error)));
             }

@@ -5,6 +5,7 @@ use std::io::{BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use crate::stderr::note;
+use crate::text::page::for_terminal;
 use crate::text::words;
 
 /// Path that denotes standard output.
@@ -79,7 +80,12 @@ impl Output {
     /// Appends bytes. Does nothing after an error.
     pub fn write(&mut self, bytes: &[u8]) {
         if let (Some(writer), None) = (&mut self.writer, &self.error) {
-            self.error = writer.write_all(bytes).err();
+            let is_shown = self.path == *STDOUT && std::io::stdout().is_terminal();
+            self.error = if is_shown && let Ok(text) = str::from_utf8(bytes) {
+                writer.write_all(for_terminal(text).as_bytes()).err()
+            } else {
+                writer.write_all(bytes).err()
+            };
             self.bytes_written += bytes.len() as u64;
         }
     }
@@ -158,8 +164,58 @@ pub(crate) fn unreadable(path: &Path, error: &std::io::Error) -> String {
 }
 
 /// Resolves symlinks, so that the rename replaces the target and not the link.
-fn resolve_links(path: &Path) -> PathBuf {
+pub(crate) fn resolve_links(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf())
+}
+
+/// Whether two paths lead to one file, which need not exist yet.
+#[cfg(feature = "cli")]
+pub(crate) fn is_same_file(first: &Path, second: &Path) -> bool {
+    #[cfg(unix)]
+    if let (Ok(first), Ok(second)) = (first.metadata(), second.metadata()) {
+        use std::os::unix::fs::MetadataExt;
+        return first.dev() == second.dev() && first.ino() == second.ino();
+    }
+    let real = |path: &Path| {
+        let path = Path::new(".").join(path);
+        path.ancestors().find_map(|known| {
+            let rest = path.strip_prefix(known).ok()?;
+            Some(fs::canonicalize(known).ok()?.join(rest))
+        })
+    };
+    real(first) == real(second)
+}
+
+/// Excludes other processes from updating a shared file, until it is dropped. The lock has a file
+/// of its own, because an update replaces the shared one.
+#[cfg(feature = "cli")]
+pub(crate) struct UpdateLock {
+    path: PathBuf,
+    file: File,
+}
+
+#[cfg(feature = "cli")]
+impl UpdateLock {
+    /// Waits for the lock of the file `shared`, and creates its folder if necessary.
+    pub(crate) fn acquire(shared: &Path) -> std::io::Result<UpdateLock> {
+        shared.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let path = resolve_links(shared).with_added_extension("lock.part");
+        loop {
+            let file = File::create(&path)?;
+            file.lock()?;
+            if file.metadata()?.len() == 0 {
+                return Ok(UpdateLock { path, file });
+            }
+        }
+    }
+}
+
+#[cfg(feature = "cli")]
+impl Drop for UpdateLock {
+    fn drop(&mut self) {
+        // The length tells those who wait for this file that it is gone, so they open the next.
+        let _ = fs::remove_file(&self.path).and_then(|()| self.file.set_len(1));
+    }
 }
 
 /// Returns the path of the temporary file, if there is one, and the writer.

@@ -11,6 +11,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use stormglass_sim::time;
 
 use crate::stderr::note;
+use crate::text::page::printable;
 use crate::text::words;
 
 /// Interval between progress lines when standard error is not a terminal.
@@ -57,7 +58,7 @@ impl StatusLine {
 
     /// Shows a text, truncated to the width of the terminal.
     pub fn show(&self, text: &str) {
-        self.0.set_message(text.to_string());
+        self.0.set_message(printable(text));
     }
 
     /// Like [`StatusLine::show`]; without a terminal, writes the text at most every ten seconds.
@@ -256,7 +257,11 @@ impl Progress {
         let new_kind = failure.filter(|description| self.failure_kinds.insert(description.clone()));
         if !self.bar.is_hidden() {
             self.bar.inc(1);
-            self.bar.set_message(format!("{}  {}", self.current_part, self.failures_text()));
+            self.bar.set_message(printable(&format!(
+                "{}  {}",
+                self.current_part,
+                self.failures_text()
+            )));
             return;
         }
         let is_due = self.last_shown_at.elapsed() >= LOG_INTERVAL;

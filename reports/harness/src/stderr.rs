@@ -6,9 +6,11 @@ use std::fmt::Arguments;
 use std::io::Write;
 use std::sync::Mutex;
 
+use crate::text::page::for_terminal;
+
 /// Writes formatted text to standard error, without adding a newline.
 pub fn write(text: Arguments<'_>) {
-    let _ = std::io::stderr().lock().write_fmt(text);
+    let _ = std::io::stderr().lock().write_all(for_terminal(&text.to_string()).as_bytes());
 }
 
 /// Writes text unless it was written before, as the notes of a job that is opened again.

@@ -3,6 +3,8 @@ use stormglass_scenarios::outcome::Verdict;
 use super::values::{jobs, seed, seeds, shard, wall};
 use super::{ExitStatus, definition};
 
+mod outputs;
+
 #[test]
 fn the_arguments_fit_together() {
     definition("stormglass").debug_assert();

@@ -9,7 +9,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_harness::case_file;
 
 use crate::command::result::{CommandResult, Error};
-use crate::files::{describe_io_error, version};
+use crate::files::version;
 use crate::shell;
 
 #[cfg(test)]
@@ -204,7 +204,7 @@ const RESERVED: &str = "abstract alloc as async await become box break build con
 /// Writes a crate into a new folder.
 ///
 /// # Errors
-/// If the name is not valid for a crate, the folder is not empty, or a file cannot be written.
+/// If the name is not valid for a crate, or a file cannot be written.
 pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let folder = Path::new(&args.name);
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
@@ -220,7 +220,6 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
         return plain_project(folder, template);
     }
     check_name(&name)?;
-    check_folder(folder)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let template = if args.protocol { &PROTOCOL } else { &TOPOLOGY };
     let pushed = version::pushed_commit(source).filter(|_| args.git.is_none() && !args.local);
@@ -244,7 +243,6 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
 
 fn plain_project(folder: &Path, template: &PlainTemplate) -> Result<CommandResult, Error> {
     let PlainTemplate { files, gitignore, contents, environment, next } = *template;
-    check_folder(folder)?;
     for (path, text) in files.iter().chain(&[(".gitignore", gitignore)]) {
         case_file::write(&folder.join(path), text)?;
     }
@@ -352,16 +350,4 @@ fn check_name(name: &str) -> Result<(), Diagnostic> {
         suggestion = format!("my-{}", if suggestion.is_empty() { "topology" } else { &suggestion });
     }
     Err(Diagnostic::new("", message).help(format!("stormglass new {suggestion}")))
-}
-
-fn check_folder(folder: &Path) -> Result<(), Diagnostic> {
-    let problem = |message: &str| Diagnostic::new(&folder.display().to_string(), message);
-    match std::fs::read_dir(folder).map(|mut entries| entries.next().is_none()) {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(problem("the folder exists and is not empty").help("choose another name")),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => {
-            Err(problem(&format!("cannot be used as a folder: {}", describe_io_error(&error))))
-        }
-    }
 }

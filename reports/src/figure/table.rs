@@ -16,6 +16,7 @@ use stormglass_studies::sweep::{CellResults, SweepResults};
 use super::bars::short_name;
 use crate::page::Table;
 use crate::plot::quantity;
+use crate::text::csv::to_csv;
 use crate::text::words::count;
 
 const RUN_COLUMNS: &str = "seed,verdict,digest,faults,restarts,recovery_time_unknown";
@@ -169,12 +170,4 @@ fn axis_values(grid: &Grid, cell: usize) -> Vec<String> {
         }
     }
     values
-}
-
-fn to_csv(lines: Vec<Vec<String>>) -> Vec<u8> {
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    for line in lines {
-        writer.write_record(line).expect("all lines have the same columns");
-    }
-    writer.into_inner().expect("a vector takes any record")
 }

@@ -6,6 +6,7 @@ use crate::executable::{CliOutput, Folder};
 
 mod baseline;
 mod cases;
+mod identity;
 mod obligations;
 mod run_folders;
 mod signals;

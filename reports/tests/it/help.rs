@@ -139,5 +139,5 @@ fn the_manual_has_a_page_for_each_command() {
         }
     }
     assert!(folder.read("man/man1/stormglass-run.1").contains("Plant a bug"));
-    assert_eq!(folder.run(&["generate", "man", "--out", "man/man1/stormglass.1"]).code, Some(74));
+    assert_eq!(folder.run(&["generate", "man", "--out", "man/man1/stormglass.1"]).code, Some(64));
 }

@@ -1,7 +1,8 @@
 //! The baseline: a committed file of known failures, which do not fail a campaign.
 //!
-//! Each line is `JOB: SIGNATURE`, optionally followed by ` # ` and a comment. Lines that begin with
-//! `#` are comments.
+//! After the version, each line is `JOB: SIGNATURE`, optionally followed by ` # ` and a comment.
+//! Lines that begin with `#` are comments. `JOB` is the identity of a job, with paths from the
+//! folder of the baseline, or `**/NAME` for the only job of that name.
 
 use std::path::{Path, PathBuf};
 
@@ -9,19 +10,33 @@ use stormglass_runner::verdict::Verdict;
 
 use super::args::ReportArgs;
 use super::folder::CommandEnd;
+use super::results::JobResults;
 use super::tally::Tally;
-use crate::case_file;
+use crate::command::guard::{self, FileKind};
+use crate::command::job_reference::{JobReference, relative};
 use crate::exit::CommandError;
-use crate::output::{self, Unwritable};
+use crate::output::{self, Unwritable, UpdateLock};
+use crate::stderr::note;
 
-const HEADER: &str = "# Known failures, as JOB: SIGNATURE. Only other failures fail a campaign.\n";
+#[cfg(test)]
+mod tests;
+
+const VERSION: u32 = 2;
+/// The start of the first line. Version 1 has no such line.
+const VERSION_LINE: &str = "# version ";
+const HEADER: &str = "# Known failures, as JOB: SIGNATURE. Only other failures fail a campaign.";
+/// The prefix of a job that is known only by its name.
+const BY_NAME: &str = "**/";
 
 /// The lines of a baseline file.
 #[derive(Default)]
 pub(super) struct Baseline {
-    /// The path of the file, if the campaign rewrites it.
-    update: Option<PathBuf>,
+    /// The path without links. It is empty if the campaign has no baseline.
+    path: PathBuf,
+    is_updated: bool,
     text: String,
+    /// For each job of the campaign, what its lines call it: first its identity.
+    jobs: Vec<Vec<String>>,
 }
 
 /// Returns a line without its comment.
@@ -29,67 +44,188 @@ fn entry(line: &str) -> &str {
     if line.starts_with('#') { "" } else { line.split(" # ").next().unwrap_or(line).trim() }
 }
 
-/// Returns the signature in a line, if the line is about this job.
-fn signature<'a>(line: &'a str, tally: &Tally) -> Option<&'a str> {
-    entry(line).strip_prefix(&tally.scenario)?.strip_prefix(": ")
+/// Returns the signature in a line, if the line is about the job with these `names`.
+fn signature<'a>(line: &'a str, names: &[String]) -> Option<&'a str> {
+    names.iter().find_map(|name| entry(line).strip_prefix(name)?.strip_prefix(": "))
+}
+
+/// Converts version 1, which knows a job only by its name, to version 2.
+fn from_version_1(text: &str) -> String {
+    let mut converted = String::from("# version 2\n");
+    for line in text.lines().filter(|line| *line != "# version 1") {
+        let is_entry = !line.starts_with('#') && !entry(line).is_empty();
+        converted += &if is_entry { format!("**/{}\n", line.trim()) } else { format!("{line}\n") };
+    }
+    converted
+}
+
+/// Whether a text is a baseline. One that is written by hand can lack the header, and YAML and JSON
+/// also have lines with a colon.
+pub(crate) fn is_baseline(path: &Path, text: &str) -> bool {
+    let is_failure = |entry: &str| {
+        let invariant = entry.split_once(": ").and_then(|(_, rest)| rest.split(' ').next());
+        invariant.is_some_and(|name| name.chars().all(|c| c.is_alphanumeric() || "-_".contains(c)))
+    };
+    let mut entries = text.lines().map(entry).filter(|entry| !entry.is_empty());
+    let extension = path.extension().unwrap_or_default();
+    let is_configuration = ["toml", "yaml", "yml", "flux"].iter().any(|known| extension == *known);
+    text.contains(HEADER)
+        || !is_configuration && (text.starts_with(VERSION_LINE) || entries.all(is_failure))
+}
+
+/// Returns the text of a baseline in today's version. A missing file has no failures.
+fn read_text(path: &Path) -> Result<String, String> {
+    if !path.exists() {
+        return Ok(format!("{VERSION_LINE}{VERSION}\n{HEADER}\n"));
+    }
+    let text = output::read(path)?;
+    let stated = text.strip_prefix(VERSION_LINE).and_then(|rest| rest.lines().next());
+    let version = match stated.unwrap_or("1").trim().parse() {
+        Ok(version @ 1..=VERSION) => version,
+        Ok(version @ 1..) => {
+            return Err(format!(
+                "{}: it was written by a newer Stormglass: it has version {version}, and this one \
+                 reads up to {VERSION}\nhelp: upgrade Stormglass",
+                path.display()
+            ));
+        }
+        _ => {
+            let help = format!("write `{VERSION_LINE}{VERSION}`");
+            return Err(format!("{}: its version is invalid\nhelp: {help}", path.display()));
+        }
+    };
+    for (number, line) in (1..).zip(text.lines().map(entry)) {
+        if !line.is_empty() && !line.contains(": ") {
+            let help = "write JOB: SIGNATURE, as --update-baseline does";
+            let place = format!("{}:{number}", path.display());
+            return Err(format!("{place}: `{line}` is not a failure\nhelp: {help}"));
+        }
+    }
+    Ok(if version == 1 { from_version_1(&text) } else { text })
 }
 
 impl Baseline {
     /// Reads the file at `path`, which need not exist if it is to be updated.
     pub(super) fn read(path: Option<&Path>, is_updated: bool) -> Result<Baseline, CommandError> {
-        let text = match path {
-            Some(path) if path.exists() || !is_updated => output::read(path)
-                .map_err(|error| format!("{error}\nhelp: --update-baseline creates the file"))?,
-            None if is_updated => {
+        let Some(path) = path else {
+            if is_updated {
                 return Err("--update-baseline needs a file\nhelp: add --baseline FILE".into());
             }
-            _ => HEADER.into(),
+            return Ok(Baseline::default());
         };
-        for (number, line) in (1..).zip(text.lines().map(entry)) {
-            if let Some(path) = path.filter(|_| !line.is_empty() && !line.contains(": ")) {
-                let help = "write JOB: SIGNATURE, as --update-baseline does";
-                let place = format!("{}:{number}", path.display());
-                return Err(format!("{place}: `{line}` is not a failure\nhelp: {help}").into());
-            }
+        if is_updated {
+            // The path that `merge` takes from a manifest has not passed the guard.
+            guard::check_file("--baseline", path, FileKind::Baseline)?;
+        } else if let Err(error) = path.metadata() {
+            let problem = output::unreadable(path, &error);
+            return Err(format!("{problem}\nhelp: --update-baseline creates the file").into());
         }
-        Ok(Baseline { update: path.filter(|_| is_updated).map(Path::to_path_buf), text })
+        let text = read_text(path)?;
+        // A pipe or a device has no folder, and keeps nothing.
+        if path.exists() && !path.is_file() {
+            return Ok(Baseline { text, ..Baseline::default() });
+        }
+        let path = relative(&output::resolve_links(path), "".as_ref()).into();
+        Ok(Baseline { path, is_updated, text, jobs: Vec::new() })
     }
 
-    /// Marks the known failures of a job in its tally.
-    pub(super) fn apply_to(&self, tally: &mut Tally) {
-        let known = self.text.lines().filter_map(|line| signature(line, tally));
-        tally.known = known.map(String::from).collect();
+    /// Marks the known failures of each job in its tally.
+    pub(super) fn apply_to(&mut self, all_results: &mut [JobResults]) {
+        let jobs = Vec::from_iter(all_results.iter().map(|results| &results.cases.reference));
+        self.jobs = jobs.iter().map(|job| self.names_of(job, &jobs)).collect();
+        for (results, names) in all_results.iter_mut().zip(&self.jobs) {
+            let known = self.text.lines().filter_map(|line| signature(line, names));
+            results.tally.known = known.map(String::from).collect();
+        }
     }
 
-    /// Finds the resolved failures of a finished job. If an update was requested, removes them,
-    /// adds the new ones, and writes the file. Other lines stay as they are.
+    /// Returns what the lines call a job of the `campaign`. A name that another job has too
+    /// excuses the failures of neither.
+    fn names_of(&self, job: &JobReference, campaign: &[&JobReference]) -> Vec<String> {
+        let folder = self.path.parent().unwrap_or("".as_ref());
+        let identity = job.id.in_folder(folder);
+        // These would end the job, or begin a comment or another line.
+        let identity = identity.replace(": ", "%3A ").replace('#', "%23").replace('\n', "%0A");
+        let by_name = format!("{BY_NAME}{}", job.name);
+        if !self.text.contains(&format!("{by_name}: ")) {
+            return vec![identity];
+        }
+        let other = campaign.iter().find(|other| other.name == job.name && other.id != job.id);
+        let project = if identity.starts_with("../") { "".as_ref() } else { folder };
+        let other = other.map(|other| other.id.in_folder("".as_ref()));
+        let Some(other) = other.or_else(|| job.id.namesake_below(project)) else {
+            return vec![identity, by_name];
+        };
+        note!(
+            "note: {}: `{}` is also the name of {other}, so its lines do not apply to {identity}; \
+             --update-baseline lists each job's failures, after which you can delete them",
+            self.path.display(),
+            job.name
+        );
+        vec![identity]
+    }
+
+    /// Finds the resolved failures of the finished jobs. If an update was requested, removes them,
+    /// adds the new ones, and writes the file. The lines of other jobs stay as they are.
     pub(super) fn conclude(
-        &mut self,
-        tally: &mut Tally,
+        &self,
+        all_results: &mut [JobResults],
         args: &ReportArgs,
         end: Option<CommandEnd>,
     ) -> Result<(), Unwritable> {
-        let mut seen = Vec::from_iter(tally.failures.iter().map(|group| group.signature.id()));
-        seen.extend(tally.pinned.values().flat_map(|run| run.signatures.clone()));
-        if matches!(end, Some(CommandEnd::Complete | CommandEnd::TimeLimit))
-            && is_conclusive(tally, args)
-        {
-            tally.resolved = tally.known.iter().filter(|id| !seen.contains(id)).cloned().collect();
-        }
-        let Some(path) = &self.update else { return Ok(()) };
-        let is_resolved = |id| tally.resolved.iter().any(|resolved| resolved == id);
-        let kept =
-            self.text.lines().filter(|line| !signature(line, tally).is_some_and(is_resolved));
-        let mut text = String::from_iter(kept.map(|line| format!("{line}\n")));
-        for id in seen {
-            if tally.known.insert(id.clone()) {
-                text += &format!("{}: {id}\n", tally.scenario);
+        let is_complete = matches!(end, Some(CommandEnd::Complete | CommandEnd::TimeLimit));
+        for JobResults { tally, .. } in all_results.iter_mut() {
+            if is_complete && is_conclusive(tally, args) {
+                let seen = seen_failures(tally);
+                tally.resolved =
+                    tally.known.iter().filter(|id| !seen.contains(id)).cloned().collect();
             }
         }
-        tally.known.retain(|id| !tally.resolved.contains(id));
-        self.text = text;
-        case_file::write(path, &self.text)
+        if !self.is_updated {
+            return Ok(());
+        }
+        let _lock =
+            UpdateLock::acquire(&self.path).map_err(|error| Unwritable::new(&self.path, &error))?;
+        // Another campaign can have updated the file since this one began.
+        let mut text = read_text(&self.path).map_err(|problem| Unwritable {
+            path: self.path.display().to_string(),
+            message: format!("is not updated: {problem}"),
+        })?;
+        for (JobResults { tally, .. }, names) in all_results.iter_mut().zip(&self.jobs) {
+            text = updated(&text, names, &seen_failures(tally), &tally.resolved);
+            tally.known =
+                text.lines().filter_map(|line| signature(line, names)).map(String::from).collect();
+        }
+        output::write(&self.path, text.as_bytes())
     }
+}
+
+/// Returns the signatures of the failures of a job's seeds and pinned cases.
+fn seen_failures(tally: &Tally) -> Vec<String> {
+    let pinned = tally.pinned.values().flat_map(|run| run.signatures.clone());
+    tally.failures.iter().map(|group| group.signature.id()).chain(pinned).collect()
+}
+
+/// Returns `text` with the `seen` failures of the job with these `names`, and without its
+/// `resolved` ones. All its lines then have its identity.
+fn updated(text: &str, names: &[String], seen: &[String], resolved: &[String]) -> String {
+    let mut lines = Vec::new();
+    for line in text.lines() {
+        match signature(line, names) {
+            Some(id) if resolved.iter().any(|resolved| resolved == id) => {}
+            Some(id) => {
+                let comment = line.find(" # ").map_or("", |start| &line[start..]);
+                lines.push(format!("{}: {id}{comment}", names[0]));
+            }
+            None => lines.push(line.to_string()),
+        }
+    }
+    for id in seen {
+        if lines.iter().all(|line| signature(line, names) != Some(id)) {
+            lines.push(format!("{}: {id}", names[0]));
+        }
+    }
+    lines.join("\n") + "\n"
 }
 
 /// Whether the absence of a failure means something. In a shard it does not, because another may

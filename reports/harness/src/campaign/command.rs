@@ -18,7 +18,7 @@ use super::failures::Reproducer;
 use super::folder::RunFolder;
 use super::limits::Limits;
 use super::manifest::CampaignManifest;
-use super::results::JobResults;
+use super::results::{JobResults, tell_apart};
 use super::row::{InconclusiveSummary, RunRow};
 use super::tally::Tally;
 use super::totals::{self, Recorder};
@@ -43,10 +43,14 @@ pub(crate) fn campaign(
     let names = if args.scenarios.is_empty() { &[String::new()] } else { &args.scenarios[..] };
     let baseline = Baseline::read(args.report.baseline.as_deref(), args.report.update_baseline)?;
     // Open all jobs before running any, so that errors are reported at once.
-    let mut jobs = Vec::new();
+    let mut jobs: Vec<(JobReference, _)> = Vec::new();
     for name in names {
         for job in kinds.open(name, options)? {
-            jobs.push((JobReference::new(options, name, job.name()), job));
+            let reference = JobReference::new(options, name, job.name());
+            if jobs.iter().any(|(other, _)| other.id == reference.id) {
+                return Err(format!("{name}: this job is named twice\nhelp: name it once").into());
+            }
+            jobs.push((reference, job));
         }
     }
     let default_seeds = jobs.iter().map(|(_, job)| job.campaign_size().seeds).min().unwrap_or(0);
@@ -87,9 +91,10 @@ impl Campaign<'_> {
             results.tally.seeds = format!("{:?}", self.seeds);
             results.tally.wanted = args.shard.count(&self.seeds);
             results.tally.is_shard = args.shard.total > 1;
-            baseline.apply_to(&mut results.tally);
             all_results.push(results);
         }
+        tell_apart(&mut all_results);
+        baseline.apply_to(&mut all_results);
         let folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
         if args.shard.number == 1 {
             pinned::run(&mut all_results, args, self.kinds, self.options)?;
@@ -109,10 +114,8 @@ impl Campaign<'_> {
             is_interrupted: &|| limits.is_interrupted(),
         };
         reproducer.run(&mut all_results)?;
-        for results in &mut all_results {
-            let written = baseline.conclude(&mut results.tally, &args.report, limits.end());
-            limits.record_write_error(written);
-        }
+        let written = baseline.conclude(&mut all_results, &args.report, limits.end());
+        limits.record_write_error(written);
         let report_folder = path.filter(|_| !limits.is_interrupted());
         let mut result =
             page::report(&all_results, &args.report, limits.stop_reason(), report_folder);
@@ -132,15 +135,16 @@ impl Campaign<'_> {
         path: &Path,
         all_results: &mut [JobResults],
     ) -> Result<RunFolder, CommandError> {
-        let names = BTreeSet::from_iter(all_results.iter().map(|results| results.job.name()));
-        if names.len() < all_results.len() {
-            let help = "give one of them a different `name`";
-            return Err(format!("two scenarios have the same name\nhelp: {help}").into());
-        }
         let saved = all_results.iter().map(|results| results.job.saved());
-        let references = all_results.iter().map(|results| &results.cases.reference);
+        let references = all_results.iter().map(|results| {
+            let reference = &results.cases.reference;
+            let mut json = reference.to_json(Path::new(""));
+            // `merge` may run without the files from which the identity follows.
+            json["id"] = serde_json::json!(reference.id);
+            json
+        });
         let manifest = CampaignManifest {
-            references: references.map(|reference| reference.to_json(Path::new(""))).collect(),
+            references: references.collect(),
             baseline: self.args.report.baseline.clone(),
             policy: self.args.report.policy.clone(),
             ..CampaignManifest::new(
@@ -183,7 +187,7 @@ impl Campaign<'_> {
             limits.start_scenario(job_count - index);
             let has_work = pending(results) > 0 && !limits.should_stop();
             let JobResults { job, tally, cases, .. } = results;
-            let watch = progress.start_part(job.name());
+            let watch = progress.start_part(&tally.scenario);
             let recorded = BTreeSet::from_iter(tally.done.iter());
             let is_pending = |seed: &u64| shard.contains(*seed) && !recorded.contains(seed);
             let (start, earlier_ms) = (Instant::now(), tally.wall_ms);

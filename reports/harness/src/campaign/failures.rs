@@ -28,6 +28,8 @@ const SHRINK_BUDGETS: u64 = 5;
 /// Writes the cases of one job.
 pub(super) struct CaseWriter {
     pub(super) reference: JobReference,
+    /// The start of the names of the cases.
+    stem: String,
     bugs: Vec<String>,
     folder: PathBuf,
     /// The case that was saved first for each signature.
@@ -40,7 +42,15 @@ impl CaseWriter {
     pub(super) fn new(reference: JobReference, bugs: &[String], folder: Option<&Path>) -> Self {
         let folder: PathBuf = folder.unwrap_or(RUNS_FOLDER.as_ref()).into();
         let earlier = case_file::paths_in(&folder).unwrap_or_default();
-        CaseWriter { reference, bugs: bugs.into(), folder, first_cases: Mutex::default(), earlier }
+        let stem = reference.id.file_stem();
+        CaseWriter {
+            reference,
+            stem,
+            bugs: bugs.into(),
+            folder,
+            first_cases: Mutex::default(),
+            earlier,
+        }
     }
 
     fn first_cases(&self) -> MutexGuard<'_, BTreeMap<Signature, PathBuf>> {
@@ -50,7 +60,7 @@ impl CaseWriter {
     /// Returns the name of the case for the failure at `position` among those of a seed's run.
     fn file_name(&self, seed: u64, position: usize) -> String {
         let number = (position > 0).then(|| format!("failure-{}", position + 1));
-        case_file::name(&self.reference.name, seed, self.bugs.iter().chain(&number))
+        case_file::name(&self.stem, seed, self.bugs.iter().chain(&number))
     }
 
     fn write(&self, path: &Path, run: &dyn Run) -> Result<(), CommandError> {

@@ -83,7 +83,7 @@ pub fn of_paths(paths: impl IntoIterator<Item = PathBuf>) -> Vec<String> {
 }
 
 /// Returns the files in a folder and `depth` levels below it, without those of tools.
-fn own_files(folder: &Path, depth: u32) -> Vec<PathBuf> {
+pub(crate) fn own_files(folder: &Path, depth: u32) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for path in entries(folder) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();

@@ -12,7 +12,7 @@ use super::baseline::Baseline;
 use super::failures::Reproducer;
 use super::folder::{self, CommandEnd, Manifest as _, RunFolder};
 use super::manifest::CampaignManifest;
-use super::results::JobResults;
+use super::results::{JobResults, tell_apart};
 use super::tally::FailureGroup;
 use super::totals::{self, Recorder};
 use super::{job_count, page};
@@ -48,15 +48,19 @@ pub(crate) fn merge(
         MergedCampaign::read(&args.folders, &mut report)?;
     let mut baseline = Baseline::read(report.baseline.as_deref(), report.update_baseline)?;
     let mut all_results = Vec::new();
-    for (saved, reference) in manifest.scenarios.iter().zip(&manifest.references) {
+    for (saved, json) in manifest.scenarios.iter().zip(&manifest.references) {
         let kind = kinds.named(&saved.kind, &args.folders[0].display().to_string())?;
         let job = kind.restore(saved, &manifest.bugs, options)?;
-        let reference = JobReference::from_json(reference, "".as_ref(), options)?;
+        let mut reference = JobReference::from_json(json, "".as_ref(), options)?;
+        if let Some(id) = json.get("id") {
+            reference.id = serde_json::from_value(id.clone())?;
+        }
         let mut results = JobResults::new(job, reference, &manifest.bugs, Some(&args.out));
         (results.tally.seeds, results.tally.wanted) = (manifest.seeds.join(", "), seeds.count());
-        baseline.apply_to(&mut results.tally);
         all_results.push(results);
     }
+    tell_apart(&mut all_results);
+    baseline.apply_to(&mut all_results);
     let mut recorded = vec![BTreeSet::new(); all_results.len()];
     let shards = add_shards(&args.folders, &mut all_results, &mut recorded)?;
     let mut merged = RunFolder::create(&args.out, &manifest)?;
@@ -80,9 +84,7 @@ pub(crate) fn merge(
     };
     reproducer.run(&mut all_results)?;
     let end = limit_reached.unwrap_or(CommandEnd::Complete);
-    for results in &mut all_results {
-        baseline.conclude(&mut results.tally, &report, Some(end))?;
-    }
+    baseline.conclude(&mut all_results, &report, Some(end))?;
     let stop_reason = limit_reached.map(|end| match end {
         CommandEnd::MaxFail => "stopped at the maximum number of failed runs".to_string(),
         _ => "stopped by the time limit".to_string(),

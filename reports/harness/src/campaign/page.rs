@@ -52,7 +52,8 @@ pub(super) fn report(
                 page.escalate(Verdict::Inconclusive, "inconclusive", why);
             }
             let time = Duration::from_millis(tally.wall_ms);
-            page.junit_suite(&tally.scenario, &tally.scenario, Some(time))
+            let job = results[0].cases.reference.id.in_project();
+            page.junit_suite(&job, &job, Some(time))
         });
         result.write_file(path, &ci::junit(suites));
     }

@@ -38,7 +38,10 @@ pub(super) fn run(
         let file = CaseFile::read(&path)?;
         let reference = JobReference::of_case(&file, options)?;
         let owners = all_results.iter_mut().filter(|job| reference.is_of(&job.cases.reference));
-        let Some(results) = owners.min_by_key(|job| job.job.name() != reference.name) else {
+        let distance = |results: &&mut JobResults| {
+            (results.cases.reference.id != reference.id, results.job.name() != reference.name)
+        };
+        let Some(results) = owners.min_by_key(distance) else {
             skipped += 1;
             continue;
         };

@@ -59,6 +59,16 @@ impl JobResults {
     }
 }
 
+/// Makes the report call the jobs that share a name by their identities.
+pub(super) fn tell_apart(all_results: &mut [JobResults]) {
+    let names = Vec::from_iter(all_results.iter().map(|results| results.tally.scenario.clone()));
+    for JobResults { cases, tally, .. } in all_results {
+        if names.iter().filter(|name| **name == tally.scenario).count() > 1 {
+            tally.scenario = cases.reference.id.in_folder("".as_ref());
+        }
+    }
+}
+
 impl ReportedFailure {
     pub(super) fn status(&self) -> &'static str {
         if self.is_new { "new" } else { "ongoing" }

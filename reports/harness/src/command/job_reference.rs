@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use super::job_id::JobId;
 use super::options::{GivenOption, Options, describes_job, find_command};
 use super::project_file::{self, JOB_IDS, form_of};
 use crate::case_file::{self, CaseFile};
@@ -27,6 +28,8 @@ const COMMANDS: [&str; 3] = ["run", "campaign", "shrink"];
 pub struct JobReference {
     /// The name of the job, which selects it if the arguments open several.
     pub name: String,
+    /// The identity of the job. A case does not store it.
+    pub id: JobId,
     command: String,
     /// Empty if the job has no files, as a shipped scenario or a protocol.
     arguments: Vec<GivenOption>,
@@ -50,7 +53,7 @@ fn normalized(path: &Path) -> PathBuf {
 }
 
 /// Returns the absolute form of a folder without symbolic links, so that `..` has one meaning.
-fn real_folder(folder: &Path) -> PathBuf {
+pub(super) fn real_folder(folder: &Path) -> PathBuf {
     let folder = normalized(folder);
     if cfg!(unix) { folder.canonicalize().unwrap_or(folder) } else { folder }
 }
@@ -141,7 +144,8 @@ impl JobReference {
         if !has_files || options.expand.is_none() {
             arguments.clear();
         }
-        JobReference { name: name.into(), command: options.command.clone(), arguments }
+        let id = JobId::new(path, name, &options.given);
+        JobReference { name: name.into(), id, command: options.command.clone(), arguments }
     }
 
     /// Creates the reference for a finding of `check` or `review`, whose job `run` opens. `path`
@@ -155,10 +159,11 @@ impl JobReference {
             let is_known = known.any(|known| known.get_id() == given.id());
             (is_known || is_job(given) || given.id() == "flink") && !omitted.contains(&given.id())
         });
+        options.given.retain(|given| !omitted.contains(&given.id()));
         if let Some((job, path)) = options.typed.iter_mut().find(|given| is_job(given)).zip(path) {
             job.values = vec![path.into()];
         }
-        JobReference::new(&options, "", name)
+        JobReference::new(&options, path.unwrap_or(&options.job_name()), name)
     }
 
     /// Reads the output of [`JobReference::to_json`], whose paths are relative to `folder`.
@@ -167,7 +172,8 @@ impl JobReference {
         let words = json["command"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let words = Vec::from_iter(["stormglass"].into_iter().chain(words).map(OsString::from));
         if words.len() == 1 || options.expand.is_none() {
-            return Ok(JobReference { name, ..JobReference::default() });
+            let id = JobId::new("", &name, &[]);
+            return Ok(JobReference { name, id, ..JobReference::default() });
         }
         let parsed = Options::parse(&options.root, words).ok().filter(|parsed| {
             COMMANDS.contains(&parsed.command.as_str())
@@ -178,8 +184,12 @@ impl JobReference {
             "`job.command` does not open a job\nhelp: write `run`, the job and its options, \
              without a seed or outputs",
         )?;
-        let stored = JobReference { name, command: parsed.command, arguments: parsed.given };
-        Ok(stored.moved(folder, "".as_ref()))
+        let Options { command, given: arguments, .. } = parsed;
+        let stored = JobReference { name, id: JobId::default(), command, arguments };
+        let stored = stored.moved(folder, "".as_ref());
+        let job = stored.arguments.iter().find(|given| is_job(given));
+        let path = job.map_or("", |job| &job.values[0]);
+        Ok(JobReference { id: JobId::new(path, &stored.name, &stored.arguments), ..stored })
     }
 
     /// Reads the reference of a case. It has no name if the case has none.
@@ -259,7 +269,13 @@ impl JobReference {
             Some((ours, theirs)) => {
                 ours.starts_with(&theirs) || theirs.starts_with(&ours) || !ours.exists()
             }
-            None => self.name == campaign.name,
+            None => {
+                let files = self.id.path().zip(campaign.id.path());
+                let is_other = files.is_some_and(|(ours, theirs)| {
+                    ours.is_file() && theirs.is_file() && ours != theirs
+                });
+                self.name == campaign.name && !is_other
+            }
         }
     }
 

@@ -79,7 +79,11 @@ pub(crate) fn report(
     options: &Options,
 ) -> Result<CommandResult> {
     let has_failed = run.header().invariant.is_some();
-    let name = case_file::name(job.name(), run.seed().unwrap_or(seed), &options.values("bugs"));
+    let name = case_file::name(
+        &reference.id.file_stem(),
+        run.seed().unwrap_or(seed),
+        &options.values("bugs"),
+    );
     let path = path.or(has_failed.then(|| Path::new(RUNS_FOLDER).join(name)));
     let mut save_result = Ok(());
     if let Some(path) = &path {
@@ -91,7 +95,7 @@ pub(crate) fn report(
         }
         _ => shell::command(&job.run_arguments(seed)),
     };
-    let report = RunReport { name: job.name(), run, command, reproduction: None };
+    let report = RunReport { name: &reference.id.in_project(), run, command, reproduction: None };
     let mut result = report.finish(outputs)?;
     result.record_write_error(save_result);
     Ok(result)

@@ -7,6 +7,7 @@ use stormglass_runner::parallel::Next;
 use stormglass_runner::shrink::{ShrinkBudget, ShrinkProgress};
 
 use super::explain::case_argument;
+use super::guard::{self, FileKind};
 use super::kinds::{Kinds, OpenedCase};
 use super::options::{Options, RecordedOption, SeedOptions};
 use crate::campaign::job_count;
@@ -50,6 +51,13 @@ pub(super) fn shrink(args: &ShrinkArgs, kinds: &Kinds, options: &Options) -> Res
     let budget = ShrinkBudget { runs: args.runs, jobs: job_count(args.jobs) };
     let (shrunk, reference, original) = match case_argument(name, options)? {
         Some(file) => {
+            if args.small.is_none() {
+                guard::check_file(
+                    "`shrink`",
+                    &case_file::shrunk_path(name.as_ref()),
+                    FileKind::Case,
+                )?;
+            }
             let OpenedCase { case, reference, .. } = kinds.read_case(&file, options)?;
             (case.shrink(&file, budget, &mut show_progress(budget))?, reference, name.into())
         }
@@ -61,7 +69,7 @@ pub(super) fn shrink(args: &ShrinkArgs, kinds: &Kinds, options: &Options) -> Res
                     format!("seed {seed} of {} does not fail\nhelp: {help}", job.name()).into()
                 );
             }
-            let file = case_file::name(job.name(), seed, &options.values("bugs"));
+            let file = case_file::name(&reference.id.file_stem(), seed, &options.values("bugs"));
             let shrunk = run.shrink(budget, &mut show_progress(budget))?;
             Ok((shrunk, reference, Path::new(RUNS_FOLDER).join(file)))
         })?,

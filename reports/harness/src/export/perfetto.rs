@@ -27,6 +27,13 @@ pub struct Arrows {
 /// Packet sequence ID, shared by all packets of a trace.
 const SEQUENCE_ID: u32 = 1;
 
+/// Whether these are the first bytes of a trace.
+pub(crate) fn is_trace(head: &[u8]) -> bool {
+    // The first byte is the key of the field `Trace::packet`.
+    let packet = head.strip_prefix(b"\n").map(TracePacket::decode_length_delimited);
+    matches!(packet, Some(Ok(TracePacket { trusted_packet_sequence_id: Some(SEQUENCE_ID), .. })))
+}
+
 /// A slice or an instant on a track.
 #[derive(Clone, Debug)]
 pub struct Slice {

@@ -4,6 +4,7 @@
 //! `comfy-table` cannot continue a row on the next line of a narrow terminal: it breaks the numbers
 //! inside their cells instead.
 
+use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stormglass_sim::time::Instant;
@@ -52,6 +53,9 @@ pub enum Style {
     Yellow,
 }
 
+/// The escape code of each [`Style`], in their order.
+const STYLE_CODES: [&str; 6] = ["0", "1", "2", "1;32", "1;31", "33"];
+
 impl Terminal {
     /// Settings for output to a file: no colours, [`WIDTH`] columns, all details.
     pub const NONE: Terminal = Terminal { colours: false, width: WIDTH, is_verbose: true };
@@ -60,7 +64,6 @@ impl Terminal {
     /// colours.
     #[cfg(feature = "cli")]
     pub fn of_stdout() -> Terminal {
-        use std::io::IsTerminal;
         let no_color = anstyle_query::no_color();
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb")
             || anstyle_query::windows::enable_ansi_colors() == Some(false);
@@ -143,18 +146,10 @@ impl Terminal {
 
     /// Applies a style to a text, if the terminal has colours.
     pub fn styled(self, style: Style, text: &str) -> String {
-        let code = match style {
-            Style::Plain => return text.to_string(),
-            Style::Bold => "1",
-            Style::Dim => "2",
-            Style::Green => "1;32",
-            Style::Red => "1;31",
-            Style::Yellow => "33",
-        };
-        match self.colours {
-            true => format!("\x1b[{code}m{text}\x1b[0m"),
-            false => text.to_string(),
+        if !self.colours || style == Style::Plain {
+            return text.to_string();
         }
+        format!("\x1b[{}m{text}\x1b[0m", STYLE_CODES[style as usize])
     }
 }
 
@@ -302,17 +297,51 @@ pub fn escaped(text: &str) -> String {
     out
 }
 
-/// Escapes control characters, so that untrusted text is safe to print on a terminal.
+/// Whether a character acts on a terminal or is invisible, as a bidirectional override is. `std`
+/// does not tell Unicode's format characters from the combining marks that many scripts need.
+fn is_hidden(letter: char) -> bool {
+    letter.is_control() && !matches!(letter, '\n' | '\t')
+        || matches!(
+            u32::from(letter),
+            0xad | 0x34f | 0x61c | 0x115f | 0x1160 | 0x180e | 0x3164 | 0xfeff | 0xffa0
+                | 0x200b..=0x200f | 0x2028..=0x202e | 0x2060..=0x206f | 0xfff9..=0xfffb
+                | 0x13430..=0x1343f | 0x1bca0..=0x1bca3 | 0x1d173..=0x1d17a | 0xe0000..=0xe0fff
+        )
+}
+
+/// Escapes control and format characters in a part of a report, so that its width is known.
 #[inline]
 pub fn printable(text: &str) -> String {
-    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-        return text.to_string();
+    let mut shown = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if is_hidden(letter) {
+            shown.extend(letter.escape_unicode());
+        } else {
+            shown.push(letter);
+        }
     }
-    let shown = |c: char| match c.is_control() && !"\n\t".contains(c) {
-        true => c.escape_unicode().to_string(),
-        false => c.to_string(),
-    };
-    text.chars().map(shown).collect()
+    shown
+}
+
+/// Escapes the control and format characters that are left in a text for standard output or
+/// standard error, apart from our colours. The escapes are those of JSON, which keeps its value.
+pub(crate) fn for_terminal(text: &str) -> String {
+    let has_colours = std::io::stdout().is_terminal();
+    let mut shown = String::with_capacity(text.len());
+    for (at, letter) in text.char_indices() {
+        let is_style = || {
+            let codes = text[at..].strip_prefix("\x1b[").and_then(|rest| rest.split_once('m'));
+            has_colours && codes.is_some_and(|(code, _)| STYLE_CODES.contains(&code))
+        };
+        if is_hidden(letter) && !is_style() {
+            shown.extend(
+                letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+            );
+        } else {
+            shown.push(letter);
+        }
+    }
+    shown
 }
 
 /// Returns the width of a text in terminal columns.

@@ -244,11 +244,11 @@ pub fn check(
     let text =
         if args.json { page::json(&report) } else { page::page(&report, terminal).text(terminal) };
     let mut result = CommandResult::new(text, report.decision);
-    if let Some(path) = &args.junit {
-        result
-            .write_file(path, &page::page(&report, Terminal::NONE).junit(&report.script, "check"));
-    }
     let job = JobReference::for_run(options, None, &scenario.name, &["inputs"]);
+    if let Some(path) = &args.junit {
+        let page = page::page(&report, Terminal::NONE);
+        result.write_file(path, &page.junit(&job.id.in_project(), "check"));
+    }
     // Save the case of each finding. Without `--out`, those of allowed hazards are not saved.
     for (finding, reported) in
         sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)

@@ -22,6 +22,7 @@ use crate::command::result::{CommandResult, Error};
 use crate::command::{create_output_folder, job_count, to_json};
 use crate::files;
 use crate::page::Terminal;
+use crate::text::csv::to_csv;
 
 mod client;
 mod page;
@@ -85,7 +86,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     write("answers.json", &to_json(&recording))?;
     let failures = failure_history(&job);
     if !failures.is_empty() {
-        write("failures.csv", &failure_table(&failures))?;
+        files::write(&args.out.join("failures.csv"), &to_csv(failure_table(&failures)))?;
     }
     // The file is simulated as `run` would read it. If a value cannot be simulated, the error names
     // the line to correct.

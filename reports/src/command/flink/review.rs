@@ -12,6 +12,7 @@ use stormglass_flink::upgrade::edits::{ScriptEdits, ScriptVersion, implied_value
 use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeOptions};
 use stormglass_flink_jobs::load_script;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::command::job_id::JobId;
 use stormglass_harness::command::job_reference::JobReference;
 use stormglass_harness::command::options::Options;
 use stormglass_harness::help::heading;
@@ -352,7 +353,8 @@ fn write_files(args: &ReviewArgs, report: &ReviewReport, result: &mut CommandRes
         result.write_file(path, &report.page(Terminal::of_stdout()).markdown());
     }
     if let Some(path) = &args.check.junit {
-        result.write_file(path, &report.page(Terminal::NONE).junit(&report.new, "review"));
+        let job = JobId::new(&report.new, "", &[]).in_project();
+        result.write_file(path, &report.page(Terminal::NONE).junit(&job, "review"));
     }
     if let Some(path) = &args.sarif {
         let repository = Repository::of_project(&report.new).ok();

@@ -13,7 +13,7 @@ use stormglass_studies::failure::case::Lines;
 
 use crate::command::result::CommandResult;
 use crate::command::to_json;
-use crate::files::version;
+use crate::files::{job_id, version};
 use crate::report::Page;
 use crate::shell;
 
@@ -54,8 +54,8 @@ pub(super) fn with_script(scenario: Scenario) -> Result<Scenario, Diagnostic> {
 
 /// Returns the default path of the case of a job's finding.
 pub(super) fn default_path(job: &Scenario, finding: &str) -> PathBuf {
-    Path::new(RUNS_FOLDER)
-        .join(format!("{}-{finding}.case.json", job.name).replace(['/', '\\'], "-"))
+    let name = format!("{}-{finding}.case.json", job_id(job).file_stem());
+    Path::new(RUNS_FOLDER).join(name.replace(['/', '\\'], "-"))
 }
 
 /// Writes a case, and notes the command that explains it.

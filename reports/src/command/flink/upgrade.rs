@@ -137,7 +137,8 @@ pub(super) fn upgrade(
     }
     if let Some(path) = args.junit {
         let page = page::page(&report, Terminal::NONE, SAMPLE_ROWS);
-        result.write_file(path, &page.junit(&report.new, &format!("upgrade from {}", report.old)));
+        let job = args.reference.id.in_project();
+        result.write_file(path, &page.junit(&job, &format!("upgrade from {}", report.old)));
     }
     Ok(result)
 }

@@ -134,7 +134,7 @@ pub(super) fn add_run(run: SweepRun, report: &mut SweepReport<'_>, folder: Optio
 
 /// Saves a failed run as a case, and returns the command that replays it.
 fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic> {
-    let path = files::case_path(&run.outcome);
+    let path = files::case_path(&run.scenario, &run.outcome);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let label = safe_name(&run.row.at.join("-"));
     let name = name.replace(".case.json", &format!("-{label}.case.json"));

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
-use stormglass_harness::case_file::{RUNS_FOLDER, safe_name};
+use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_harness::help::heading;
-use stormglass_harness::output::Unwritable;
 use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
@@ -136,12 +135,10 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         }
     };
     drawing.check(&sweep.grid)?;
-    let name = format!("{}-{}", args.figure.as_deref().unwrap_or("plot"), given.name);
-    let folder = args.out.clone().unwrap_or(Path::new(RUNS_FOLDER).join(safe_name(&name)));
-    if args.out.is_some() {
-        crate::command::create_output_folder(&folder)?;
-    }
-    std::fs::create_dir_all(&folder).map_err(|error| Unwritable::new(&folder, &error))?;
+    let figure = args.figure.as_deref().unwrap_or("plot");
+    let name = format!("{figure}-{}", files::job_id(&given).file_stem());
+    let folder = args.out.clone().unwrap_or(Path::new(RUNS_FOLDER).join(&name));
+    crate::command::create_output_folder(&folder)?;
     let words = [
         vec!["plot".to_string(), args.scenario.clone()],
         shell::options("figure", &args.figure),

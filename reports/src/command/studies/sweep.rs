@@ -59,7 +59,8 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     for cell in &sweep.cells {
         cell.scenario.topology(registry)?;
     }
-    let name = args.figure.clone().unwrap_or(format!("sweep-{}", scenario.name));
+    let name =
+        args.figure.clone().unwrap_or(format!("sweep-{}", files::job_id(&scenario).file_stem()));
     let load = |_, file: &str| files.load(file);
     let path = args.out.clone().or_else(|| args.resume.clone());
     let path = path.unwrap_or_else(|| Path::new(RUNS_FOLDER).join(&name));

@@ -11,11 +11,12 @@ use stormglass_applications::checker::CheckedRun;
 use stormglass_applications::job::{ApplicationJob, Executable};
 use stormglass_applications::testbed::Testbed;
 use stormglass_format::secrets::{Secrets, hide_value};
-use stormglass_harness::case_file::{RUNS_FOLDER, safe_name};
+use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::command::job_id::JobId;
 use stormglass_harness::command::options::{GlobalOptions, Options, definitions};
 use stormglass_harness::html::document::{Document, Section};
 use stormglass_harness::job::Result;
-use stormglass_harness::output::{self, Unwritable};
+use stormglass_harness::output;
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
 use stormglass_runner::parallel::{self, Next};
@@ -109,10 +110,10 @@ pub(crate) fn study(
         }
         axes => parse_axis(axes)?,
     };
-    let folder = match given.value::<PathBuf>("out") {
-        Some(folder) => crate::command::create_output_folder(&folder).and(Ok(folder))?,
-        None => Path::new(RUNS_FOLDER).join(safe_name(&format!("{}-{}", given.command, job.name))),
-    };
+    let stem = JobId::new(&given.job_name(), &job.name, &given.given).file_stem();
+    let default = Path::new(RUNS_FOLDER).join(format!("{}-{stem}", given.command));
+    let folder = given.value::<PathBuf>("out").unwrap_or(default);
+    crate::command::create_output_folder(&folder)?;
     let (seeds, mut cells) = (given.value("seeds").unwrap_or(DEFAULT_SEEDS), Vec::new());
     for value in values {
         let mut varied = job.clone();
@@ -301,7 +302,6 @@ fn report(
     let sections =
         vec![Section::figure(svg(&plot)), Section::new("means", "Means", "").with_table(&table)];
     let html = Document::new(job.name.clone(), page.clone(), String::new(), sections).html();
-    std::fs::create_dir_all(folder).map_err(|error| Unwritable::new(folder, &error))?;
     output::write(&folder.join("figure.svg"), svg(&plot).as_bytes())?;
     output::write(&folder.join("figure.png"), &png(&plot))?;
     output::write(&folder.join("figure.json"), json.as_bytes())?;

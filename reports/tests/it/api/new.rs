@@ -21,7 +21,7 @@ fn a_new_crate_is_a_workspace_of_its_own() {
 
     let again = folder.run(&["new", "luggage"]);
     assert_eq!(again.code, Some(64));
-    assert!(again.err.starts_with("luggage: the folder exists and is not empty"), "{}", again.err);
+    assert!(again.err.starts_with("luggage: this folder is not empty"), "{}", again.err);
 }
 
 #[test]

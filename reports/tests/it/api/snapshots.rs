@@ -155,11 +155,12 @@ fn the_command_line_compares_and_accepts() {
 fn assert_current_template(template: &str, job: &str) {
     let folder = Folder::new(&format!("snapshot-{template}"));
     folder.run(&["new", "job", &format!("--{template}")]);
-    let output = folder.run(&["run", &format!("job/{job}"), "--snapshot", ".", "--accept"]);
+    let output = folder.run(&["run", &format!("job/{job}"), "--snapshot", "kept", "--accept"]);
     assert_eq!(output.code, Some(0), "{output:?}");
     for name in ["rows.txt", "history.txt"] {
         let path = format!("templates/{template}/tests/snapshots/{name}");
-        stored::check("snapshots", Path::new(&path), &folder.read(name)).unwrap();
+        stored::check("snapshots", Path::new(&path), &folder.read(&format!("kept/{name}")))
+            .unwrap();
     }
 }
 

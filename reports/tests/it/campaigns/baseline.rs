@@ -37,7 +37,7 @@ fn medium_only_a_new_failure_fails_and_counts() {
     assert_says(&campaign(""), 0, "resolved balances: hazard at balances (ttl), in none of 3");
     assert_eq!(folder.read("known.txt"), known);
     assert_says(&campaign("--update-baseline"), 0, "passed");
-    assert_eq!(Vec::from_iter(folder.read("known.txt").lines().skip(1)), ["other: no-loss"]);
+    assert_eq!(Vec::from_iter(folder.read("known.txt").lines().skip(2)), ["other: no-loss"]);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_merge_does_not_depend_on_the_order_of_its_folders() {
 #[test]
 fn an_inconclusive_campaign_resolves_nothing() {
     let folder = payments("baseline-inconclusive");
-    let known = "pay: no-loss at publish # issue 7\n";
+    let known = "# version 2\npay.toml: no-loss at publish # issue 7\n";
     folder.write("known.txt", known);
     let campaign = "stormglass campaign pay.toml --seeds 2 --baseline known.txt --update-baseline";
     let output = folder.shell(&format!("{campaign} --fault 'crash worker on published nth 99999'"));

@@ -597,11 +597,12 @@ fn a_new_project_passes_until_its_update_is_deleted() {
         project.stormglass(&format!("run job.jar --seed 1 --input orders=shop/orders.jsonl{kafka}"))
     };
     assert_says(&run(), 0, "passed");
-    let options = format!("--snapshot . --accept{}", project.kafka_options());
+    let options = format!("--snapshot kept --accept{}", project.kafka_options());
     project.stormglass(&format!("run job.jar --input orders=shop/orders.jsonl {options}"));
     for name in ["rows.txt", "history.txt"] {
         let path = std::path::Path::new("templates/java/src/test/snapshots").join(name);
-        crate::stored::check("snapshots", &path, &project.folder.read(name)).unwrap();
+        crate::stored::check("snapshots", &path, &project.folder.read(&format!("kept/{name}")))
+            .unwrap();
     }
     let source = "shop/src/main/java/example/OrderCounts.java";
     project.folder.write(source, &project.folder.read(source).replace("state.update(count);", ""));

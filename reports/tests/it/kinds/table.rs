@@ -104,7 +104,10 @@ impl Row<'_> {
 
     fn check_run(&self) {
         let (job, fault) = (self.job, format!("--fault '{}'", self.fault));
-        self.cell("--fault", 0, &format!("sg run --fault none --snapshot kept --accept {job}"));
+        let accept = format!("sg run --fault none --snapshot kept --accept --rows rows.out {job}");
+        self.cell("--fault", 0, &accept);
+        // The guard knows what each kind of job has written.
+        assert!(self.shell(&format!("{accept} --dry-run")).2.contains("no effect on a dry run"));
         let allowed = format!("--allow {} --snapshot kept --fault none", self.allow);
         self.cell("--allow", 0, &format!("sg run {allowed} {job}"));
         let plan = self.cell("--dry-run", 0, &format!("sg run --dry-run {fault} {job}")).unwrap();
@@ -118,6 +121,10 @@ impl Row<'_> {
         assert!(
             self.read("run.xml").contains("<failure") && self.read("run.html").contains("failed")
         );
+
+        std::fs::write(self.folder.join("notes.txt"), "mine").unwrap();
+        assert_eq!(self.shell(&format!("sg run --html notes.txt {job}")).0, 64);
+        assert_eq!(self.read("notes.txt"), "mine");
 
         let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../reports/python");
         let python = [python, &python.replace("/../", "/../../")].join(":");

@@ -236,8 +236,9 @@ fn ctrl_c_keeps_the_report_and_the_case_of_a_real_time_failure() {
         project.clients, CRASH_ON_PRODUCE[0]
     ));
     assert_says(&output, 130, "failed: 1 run of copier");
-    assert_says(&output, 130, "replay stormglass-runs/copier-0.case.json");
-    assert!(output.out.ends_with("\ncopier-0.case.json\n"), "{}", output.out);
+    let case = output.out.lines().last().unwrap();
+    assert!(case.starts_with("copier-") && case.ends_with("-0.case.json"), "{}", output.out);
+    assert_says(&output, 130, &format!("replay stormglass-runs/{case}"));
 }
 
 #[test]

@@ -58,3 +58,18 @@ fn what_has_a_label_is_indented_to_its_right() {
     assert!(lines[1].starts_with("          word"));
     assert!(lines.iter().all(|line| line.len() <= WIDTH));
 }
+
+#[test]
+fn invisible_characters_are_escaped_and_all_scripts_stay() {
+    for hidden in ['\x1b', '\r', '\u{85}', '\u{ad}', '\u{200b}', '\u{202e}', '\u{2066}', '\u{feff}']
+    {
+        assert_eq!(
+            super::printable(&format!("a{hidden}")),
+            format!("a{}", hidden.escape_unicode())
+        );
+    }
+    assert_eq!(super::for_terminal("\u{202e}\u{e0041}\x1b[8m"), r"\u202e\udb40\udc41\u001b[8m");
+    let plain = "订单\u{3000}e\u{301} नमस्ते שלום ❤\u{fe0f}\u{a0}…\t'\"\\\n";
+    assert_eq!(super::printable(plain), plain);
+    assert_eq!(super::for_terminal(plain), plain);
+}

@@ -61,7 +61,8 @@ pub(super) fn upgrade(
     let mut result = CommandResult::new(text, page.verdict);
     result.record_write_error(saved.map(|_| ()));
     if let Some(path) = args.junit {
-        result.write_file(path, &page.junit(args.new, &format!("upgrade from {}", args.old)));
+        let job = args.reference.id.in_project();
+        result.write_file(path, &page.junit(&job, &format!("upgrade from {}", args.old)));
     }
     Ok(result)
 }

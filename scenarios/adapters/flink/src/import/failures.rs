@@ -73,12 +73,20 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
     failures
 }
 
-/// Formats the failures as CSV. Unknown times are empty.
-pub fn failure_table(failures: &[PastFailure<'_>]) -> String {
-    let mut table = "noticed_at,cause,exceptions,noticed_to_running_ms,deploy_ms\n".to_string();
+/// Returns the header and the lines of `failures.csv`. Unknown times are empty.
+pub fn failure_table(failures: &[PastFailure<'_>]) -> Vec<Vec<String>> {
+    let header = ["noticed_at", "cause", "exceptions", "noticed_to_running_ms", "deploy_ms"];
+    let mut table = vec![header.map(String::from).to_vec()];
     for PastFailure { first, exceptions, cause, restart, .. } in failures {
-        let times = restart.map_or(",".into(), |[resumed, deploy]| format!("{resumed},{deploy}"));
-        table += &format!("{first},{cause},{exceptions},{times}\n");
+        let [resumed, deploy] =
+            restart.map(|times| times.map(|time| time.to_string())).unwrap_or_default();
+        table.push(vec![
+            first.to_string(),
+            cause.to_string(),
+            exceptions.to_string(),
+            resumed,
+            deploy,
+        ]);
     }
     table
 }
