@@ -19,6 +19,8 @@ pub(crate) mod application;
 pub(crate) mod classify;
 pub mod cluster;
 pub(crate) mod finding;
+#[cfg(all(test, feature = "kafka", feature = "parquet", feature = "protobuf"))]
+mod sample_tests;
 
 /// Returns all kinds, which share the `classifier`.
 pub(crate) fn all(registry: &Registry, classifier: &Rc<Classifier>) -> Kinds {

@@ -35,14 +35,14 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
             .map_err(describe)?;
         let entry = |name: &str| match &header {
             Value::Map(entries) if let Some(Value::Bytes(bytes)) = entries.get(name) => {
-                Some(String::from_utf8_lossy(bytes))
+                str::from_utf8(bytes).ok()
             }
             _ => None,
         };
-        let schema = Schema::parse_str(&entry("avro.schema").ok_or("it has no schema")?)?;
+        let schema = Schema::parse_str(entry("avro.schema").ok_or("it has no schema")?)?;
         let resolved = ResolvedSchema::try_from(&schema)?;
         let reader = GenericDatumReader::builder(&schema).build()?;
-        let codec = entry("avro.codec").unwrap_or("null".into());
+        let codec = entry("avro.codec").unwrap_or("null");
         let marker = rest.split_off(..MARKER_BYTES).ok_or(CUT)?;
         while !rest.is_empty() {
             *place = format!("block at byte {}", file.len() - rest.len());
@@ -51,7 +51,7 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
             if rest.split_off(..MARKER_BYTES).ok_or(CUT)? != marker {
                 return Err("it does not end with the file's marker".into());
             }
-            let block = decompress(&codec, block)?;
+            let block = decompress(codec, block)?;
             let mut rows = &block[..];
             for _ in 0..count {
                 let row = reader.read_value(&mut rows).map_err(describe)?;

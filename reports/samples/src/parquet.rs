@@ -2,11 +2,12 @@
 //! `schema` the depth of a row.
 
 use bytes::Bytes;
-use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
-use parquet::file::metadata::ParquetMetaDataReader;
+use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type as PhysicalType};
+use parquet::data_type::Int96;
+use parquet::file::metadata::{ParquetMetaDataOptions, ParquetMetaDataReader};
 use parquet::file::reader::RowGroupReader;
 use parquet::record::{Field, Row};
-use parquet::schema::types::Type;
+use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 use stormglass_inputs::decoding::{RowConsumer, SampleValue};
 
 use crate::errors::guarded;
@@ -22,6 +23,11 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
         schema::check(&file)?;
         let file = Bytes::from(file);
         let metadata = ParquetMetaDataReader::new().parse_and_finish(&file)?;
+        let schema = metadata.file_metadata().schema_descr().root_schema_ptr();
+        let stored = SchemaDescriptor::new(with_int96_as_bytes(&schema));
+        let options = ParquetMetaDataOptions::new().with_schema(stored.into());
+        let reader = ParquetMetaDataReader::new().with_metadata_options(Some(options));
+        let metadata = reader.parse_and_finish(&file)?;
         let declared = metadata.file_metadata().num_rows();
         let rows: i128 =
             metadata.row_groups().iter().map(|group| i128::from(group.num_rows())).sum();
@@ -36,13 +42,42 @@ pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(),
                 continue;
             }
             for row in pages::RowGroup::read(&file, group)?.get_row_iter(None)? {
-                if !consume(convert_row(&row?, metadata.file_metadata().schema())) {
+                if !consume(convert_row(&row?, &schema)) {
                     return Ok(());
                 }
             }
         }
         Ok(())
     })
+}
+
+/// Declares the timestamps of the type INT96, which Spark and Hive write, as their 12 bytes. The
+/// library would cut them to milliseconds.
+fn with_int96_as_bytes(ty: &TypePtr) -> TypePtr {
+    let mut ty = Type::clone(ty);
+    match &mut ty {
+        Type::PrimitiveType {
+            physical_type: stored @ PhysicalType::INT96, type_length, ..
+        } => {
+            *stored = PhysicalType::FIXED_LEN_BYTE_ARRAY;
+            *type_length = 12;
+        }
+        Type::PrimitiveType { .. } => {}
+        Type::GroupType { fields, .. } => {
+            *fields = fields.iter().map(with_int96_as_bytes).collect()
+        }
+    }
+    ty.into()
+}
+
+fn int96_timestamp(bytes: &[u8]) -> SampleValue {
+    let words = bytes.as_chunks().0.iter().map(|word| u32::from_le_bytes(*word));
+    let time = Int96::from(Vec::from_iter(words));
+    // Nanoseconds reach only from 1677 to 2262.
+    match time.to_micros().checked_mul(1_000) {
+        Some(_) => SampleValue::Timestamp(time.to_nanos(), 9),
+        None => SampleValue::Timestamp(time.to_micros(), 6),
+    }
 }
 
 fn convert_row(row: &Row, ty: &Type) -> SampleValue {
@@ -80,6 +115,9 @@ fn convert(field: &Field, ty: &Type) -> SampleValue {
         Field::Double(number) => V::float(number),
         Field::Decimal(ref number) => V::Decimal(number.data().into(), number.scale().into()),
         Field::Str(ref text) => V::Text(text.clone()),
+        Field::Bytes(ref bytes) if ty.get_physical_type() == PhysicalType::INT96 => {
+            int96_timestamp(bytes.data())
+        }
         Field::Bytes(ref bytes) => match (logical, apache_avro::Uuid::from_slice(bytes.data())) {
             (Some(LogicalType::Uuid), Ok(id)) => V::Text(id.to_string()),
             _ => V::Bytes(bytes.data().into()),
@@ -122,5 +160,40 @@ fn convert_list(items: &[Field], ty: &Type) -> SampleValue {
         // The library wraps such a list in another one.
         [inner @ Field::ListInternal(_)] => convert(inner, repeated),
         _ => list(repeated),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::data_type::Int96Type;
+    use parquet::file::writer::SerializedFileWriter;
+    use parquet::schema::parser::parse_message_type;
+
+    use super::*;
+
+    #[test]
+    fn int96_timestamps_keep_their_digits() {
+        const JULIAN_1970: u32 = 2_440_588;
+        let schema = parse_message_type("message m { optional int96 at; }").unwrap();
+        let mut writer =
+            SerializedFileWriter::new(Vec::new(), schema.into(), Default::default()).unwrap();
+        let mut group = writer.next_row_group().unwrap();
+        let mut column = group.next_column().unwrap().unwrap();
+        let times = [0, 1_000_000].map(|day| Int96::from(vec![1_234_567, 0, JULIAN_1970 + day]));
+        column.typed::<Int96Type>().write_batch(&times, Some(&[1, 0, 1]), None).unwrap();
+        column.close().unwrap();
+        group.close().unwrap();
+        let mut rows = Vec::new();
+        let mut keep = |row| {
+            rows.push(row);
+            true
+        };
+        decode(writer.into_inner().unwrap(), &mut keep).unwrap();
+        let expected = [
+            SampleValue::Timestamp(1_234_567, 9),
+            SampleValue::Null,
+            SampleValue::Timestamp(86_400_000_000_001_234, 6),
+        ];
+        assert_eq!(rows, expected.map(|time| SampleValue::Row(vec![("at".into(), time)])));
     }
 }

@@ -9,6 +9,8 @@ use stormglass_inputs::decoding::{MessageDecoder, MessageType, SampleValue};
 
 use crate::errors::{Fallible, guarded};
 
+mod editions;
+
 /// Maximum size of a message: four times the default limit of a Kafka broker.
 const MAX_MESSAGE_BYTES: usize = 4 << 20;
 /// Maximum number of fields in a row, including absent ones.
@@ -19,7 +21,7 @@ const MAX_DEPTH: usize = 100;
 pub(crate) fn decoder(ty: MessageType<'_>) -> Result<MessageDecoder, String> {
     let descriptor = guarded(|place| {
         *place = "descriptor".into();
-        find_message(&DescriptorPool::decode(ty.descriptors)?, ty.name)
+        find_message(&editions::pool(ty.descriptors)?, ty.name)
     })?;
     let reads_defaults = ty.reads_defaults;
     Ok(Box::new(move |bytes: &[u8]| {
@@ -84,13 +86,16 @@ impl Converter {
             let is_recursive = kind.as_message().is_some_and(|ty| self.parents.contains(ty));
             // Whether an absent field reads as its default value instead of null. A recursive
             // message has no default, because expanding it would never end.
-            let has_default = match field.is_list() || field.is_map() {
-                true => self.reads_defaults,
-                false => !field.supports_presence() || self.reads_defaults && !is_recursive,
+            let has_default = if field.is_list() || field.is_map() {
+                self.reads_defaults
+            } else {
+                !field.supports_presence() || self.reads_defaults && !is_recursive
             };
-            let value = match has_default || message.has_field(&field) {
-                true => self.value(&message.get_field(&field), &kind)?,
-                false => SampleValue::Null,
+            let value = if has_default || message.has_field(&field) || editions::is_implicit(&field)
+            {
+                self.value(&message.get_field(&field), &kind)?
+            } else {
+                SampleValue::Null
             };
             row.push((field.name().to_string(), value));
         }

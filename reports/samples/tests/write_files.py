@@ -101,6 +101,16 @@ def write_protobuf():
     return [message.SerializeToString() for message in messages]
 
 
+def write_editions():
+    protoc = [sys.executable, "-m", "grpc_tools.protoc", "-I.", "-oeditions.desc", "editions.proto"]
+    subprocess.run(protoc, check=True)
+    files = descriptor_pb2.FileDescriptorSet.FromString(Path("editions.desc").read_bytes()).file
+    order = message_factory.GetMessages(files)["Order"]
+    with open("editions.pb", "wb") as file:
+        for message in [order(id=1, note="a", amount=5), order(id=2, amount=0)]:
+            proto.serialize_length_prefixed(message, file)
+
+
 def write_dumps(messages):
     producer = Producer({"test.mock.num.brokers": 1})
     [broker] = producer.list_topics().brokers.values()
@@ -123,4 +133,5 @@ os.chdir(Path(__file__).parent / "files")
 Path("orders.jsonl").write_text("".join(as_json(row) + "\n" for row in ROWS))
 write_avro()
 write_parquet()
+write_editions()
 write_dumps(write_protobuf())

@@ -68,7 +68,7 @@ pub struct ApplicationArgs {
     /// Put aborted transactions into the input [default: in every third seed under exactly-once]
     #[arg(long, help_heading = KAFKA, hide_short_help = true)]
     pub aborted_input: bool,
-    /// Number of partitions of each topic [default: 3]
+    /// Number of partitions of each topic [default: 3, or as many as the input names]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
     pub partitions: Option<u32>,

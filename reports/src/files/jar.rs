@@ -27,7 +27,7 @@ pub(super) const FILE_KEY: &str = "topology.jar.file";
 
 /// Returns the setting that runs a script as a jar, if it names a connector whose jar is given.
 pub(crate) fn with_real_connectors(script: &str, class_path: &[PathBuf]) -> Option<Override> {
-    let text = std::fs::read_to_string(script).ok().filter(|_| is_script(script))?;
+    let text = super::read(script.as_ref()).ok().filter(|_| is_script(script))?;
     let tokens = stormglass_sql_syntax::spelling(&text);
     // A connector or format counts if the script has an option `'key' = 'name'` and the class path
     // has a matching entry.

@@ -6,20 +6,20 @@ use std::path::Path;
 use stormglass_flink_jobs::JarSettings;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{FunctionSpec, Override};
+use stormglass_inputs::file::is_csv;
 use stormglass_multilang::{ExternalProgram, Programs, PythonFile};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 
 /// Returns the setting that `--input` stands for. The scenario finds the `file` at `path`.
 pub(crate) fn input_setting(table: &str, file: &Path, path: &str) -> Override {
-    let is_csv = file.extension().is_some_and(|extension| extension == "csv");
-    Override::at(&["topics", table, if is_csv { "csv" } else { "jsonl" }, "file"], path)
+    let source = if is_csv(&file.to_string_lossy()) { "csv" } else { "jsonl" };
+    Override::at(&["topics", table, source, "file"], path)
 }
 
-/// Returns the setting that `--input` stands for with a jar's topic. Each line is a value, whatever
-/// the file's format.
+/// Returns the setting that `--input` stands for with a jar's topic.
 pub(crate) fn topic_setting(topic: &str, path: &str) -> Override {
-    Override::at(&["topics", &JarSettings::topic_key(topic), "jsonl", "file"], path)
+    input_setting(&JarSettings::topic_key(topic), Path::new(path), path)
 }
 
 /// Returns the setting that adds a fact, which is a user's statement about the input data. `place`

@@ -5,14 +5,14 @@ use std::path::Path;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::output::describe_io_error;
 
-/// Reads a text file that an argument names. Windows line endings become `\n`.
+/// Reads a text file that an argument names. All line ends become `\n`.
 ///
 /// # Errors
-/// If it cannot be read.
+/// If it cannot be read, or is not text.
 pub fn read(path: &Path) -> Result<String, Diagnostic> {
-    std::fs::read_to_string(path)
-        .map(|text| text.replace("\r\n", "\n"))
-        .map_err(|error| unreadable(path, &error))
+    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+    stormglass_text::decode(&bytes)
+        .map_err(|error| Diagnostic::new(&path.display().to_string(), error.to_string()))
 }
 
 pub(super) fn unreadable(path: &Path, error: &std::io::Error) -> Diagnostic {

@@ -30,7 +30,7 @@ mod history;
 #[cfg(feature = "kafka")]
 mod job;
 #[cfg(feature = "kafka")]
-mod options;
+pub(super) mod options;
 #[cfg(feature = "kafka")]
 mod report;
 #[cfg(feature = "kafka")]

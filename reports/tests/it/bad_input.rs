@@ -144,13 +144,19 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
     let folder = Folder::new("dead_letter");
     folder.write("mine.toml", USER_SCENARIO);
     let good = "2001-01-13T14:56,SAN,SJC,32,418\n".repeat(49);
-    folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}oops,,\n"));
+    folder.write(
+        "mine.csv",
+        &format!("departure,origin,destination,delay_minutes,distance_miles\n{good}oops,,\n"),
+    );
     let output = folder.run(&["run", "mine.toml", "--case", "mine.case.json"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     assert_contains(&output.out, &["50 records checked", "1 row of sink `dead-letters`"]);
     let again = folder.run(&["replay", "mine.case.json"]);
     assert_contains(&again.out, &["1 row of sink `dead-letters`", "reproduced: same digest"]);
-    folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
+    folder.write(
+        "mine.csv",
+        &format!("departure,origin,destination,delay_minutes,distance_miles\n{good}"),
+    );
     // The case holds its input.
     assert_eq!(folder.run(&["replay", "mine.case.json"]).out, again.out);
 }
@@ -180,6 +186,6 @@ fn a_missing_file_is_named_with_the_line_that_asks_for_it() {
         &usage_error(&folder, &["run", "mine.toml"]),
         &["mine.toml:4", "mine.csv", "no such file", "^"],
     );
-    folder.write("mine.csv", "date,origin,destination,delay,distance\n");
+    folder.write("mine.csv", "departure,origin,destination,delay_minutes,distance_miles\n");
     assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["no row"]);
 }

@@ -21,7 +21,7 @@ fn query(test: &str, sql: &str, records: &str) -> Folder {
     let input = "input = { rate = \"2/s\", partitions = 1, csv.file = \"in.csv\" }";
     let topology = format!("topology.name = \"q\"\ntopology.sql = \"\"\"{sql}\"\"\"");
     folder.write("q.toml", &format!("name = \"q\"\n{input}\n{topology}\n"));
-    folder.write("in.csv", &format!("header\n{records}"));
+    folder.write("in.csv", &format!("record\n{records}"));
     folder
 }
 

@@ -76,7 +76,7 @@ impl YamlNode {
         // The first is the stream of documents. Anchor 0 stands for none.
         let mut open = vec![(0, 0, Vec::<YamlNode>::new())];
         let (mut anchors, mut copied) = (BTreeMap::<usize, YamlNode>::new(), 0);
-        for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+        for event in Parser::new_from_str(text) {
             let (event, span) = event.map_err(|error| {
                 let message = format!("this is not YAML: {}", error.info());
                 error_at(source, error.marker().line(), message)

@@ -1,7 +1,6 @@
 //! Input files, read in chunks of whole lines.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use stormglass_api::component::Record;
 use stormglass_api::log::SegmentStore;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_sim::settings::suggest;
+use stormglass_text::{LineDecoder, count_lines};
 
 use crate::decoding::{Decoders, MAX_SAMPLE_BYTES, too_large};
 
@@ -17,9 +17,11 @@ pub(crate) mod fields;
 pub(crate) mod jsonl;
 pub(crate) mod whole_record;
 
+pub use jsonl::LineFormat;
+pub use whole_record::serialized;
+
 /// Number of bytes that are read at once, unless a row is longer.
 const CHUNK_BYTES: usize = 1 << 16;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Appends the given number of bytes from a file, or fewer at its end. Returns the number of bytes
 /// read, or an error message.
@@ -56,7 +58,7 @@ impl InputFile {
         InputFile { reader, store: None, entries: None, decoders: Decoders::default() }
     }
 
-    /// Returns the first lines, without a byte order mark. This does not consume them.
+    /// Returns the first bytes, with at least one line. This does not consume them.
     pub(crate) fn peek(&mut self) -> Result<Vec<u8>, String> {
         let mut head = Vec::new();
         // Read until there is a line end, the file ends, or the line is unreasonably long.
@@ -64,10 +66,9 @@ impl InputFile {
             && !head[head.len() - CHUNK_BYTES..].contains(&b'\n')
             && head.len() < MAX_SAMPLE_BYTES / 16
         {}
-        let lines = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head).to_vec();
         let rest = std::mem::replace(&mut self.reader, Box::new(|_, _| Ok(0)));
-        self.reader = chain(head.into(), rest);
-        Ok(lines)
+        self.reader = chain(head.clone().into(), rest);
+        Ok(head)
     }
 
     /// Reads the whole file, unless it exceeds [`MAX_SAMPLE_BYTES`].
@@ -80,11 +81,11 @@ impl InputFile {
     /// Reads the whole file. `name` appears in the error.
     ///
     /// # Errors
-    /// If it cannot be read, or is not UTF-8.
+    /// If it cannot be read, or is not text.
     pub fn into_text(mut self, name: &str) -> Result<String, String> {
         let mut bytes = Vec::new();
         (self.reader)(usize::MAX, &mut bytes)
-            .and_then(|_| String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".into()))
+            .and_then(|_| stormglass_text::decode(&bytes).map_err(|error| error.to_string()))
             .map_err(|error| format!("cannot read `{name}`: {error}"))
     }
 }
@@ -100,38 +101,57 @@ fn chain(head: Cow<'static, [u8]>, mut rest: ReadBytes) -> ReadBytes {
     })
 }
 
-/// The lines of a file that need not be UTF-8.
+/// Whether a file name has one of these endings, in upper or lower case.
+pub(crate) fn has_ending(name: &str, endings: &[&str]) -> bool {
+    let name = name.to_ascii_lowercase();
+    endings.iter().any(|ending| name.ends_with(ending))
+}
+
+/// Whether the name of a sample says that it is a table with a header line.
+pub fn is_csv(name: &str) -> bool {
+    has_ending(name, &[".csv", ".tsv"])
+}
+
+/// The lines of a file, which need not be UTF-8.
 pub(crate) struct ByteLines {
     reader: ReadBytes,
+    decoder: LineDecoder,
+    /// Whole lines. Those before `start` are consumed.
     buffer: Vec<u8>,
-    /// Position of the next line in the buffer.
     start: usize,
+    is_at_end: bool,
 }
 
 impl ByteLines {
     pub(crate) fn new(reader: ReadBytes) -> ByteLines {
-        ByteLines { reader, buffer: Vec::new(), start: 0 }
+        let decoder = LineDecoder::default();
+        ByteLines { reader, decoder, buffer: Vec::new(), start: 0, is_at_end: false }
+    }
+
+    /// Drops the consumed lines, and reads at least as many bytes as remain.
+    fn read_more(&mut self) -> Result<(), String> {
+        self.buffer.drain(..std::mem::take(&mut self.start));
+        let length = self.buffer.len() + self.decoder.pending();
+        if length >= MAX_SAMPLE_BYTES {
+            return Err(too_large("a line or a JSON value"));
+        }
+        let wanted = CHUNK_BYTES.max(length);
+        let mut bytes = Vec::with_capacity(wanted);
+        self.is_at_end = (self.reader)(wanted, &mut bytes)? < wanted;
+        self.decoder.push(&bytes, self.is_at_end, &mut self.buffer).map_err(|why| why.to_string())
     }
 
     /// Returns the next line without its line end, or `None` at the end of the file.
     pub(crate) fn next_line(&mut self) -> Result<Option<&[u8]>, String> {
-        let end = loop {
-            if let Some(at) = memchr::memchr(b'\n', &self.buffer[self.start..]) {
-                break self.start + at;
+        while self.start >= self.buffer.len() {
+            if self.is_at_end {
+                return Ok(None);
             }
-            self.buffer.drain(..std::mem::take(&mut self.start));
-            let length = self.buffer.len();
-            if length >= MAX_SAMPLE_BYTES {
-                return Err(too_large("the line"));
-            }
-            match (self.reader)(CHUNK_BYTES.max(length), &mut self.buffer)? {
-                0 if length == 0 => return Ok(None),
-                0 => self.buffer.push(b'\n'),
-                _ => {}
-            }
-        };
-        let line = &self.buffer[std::mem::replace(&mut self.start, end + 1)..end];
-        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+            self.read_more()?;
+        }
+        let rest = &self.buffer[self.start..];
+        let line = &rest[..memchr::memchr(b'\n', rest).unwrap_or(rest.len())];
+        self.start += line.len() + 1;
         Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)))
     }
 }
@@ -151,6 +171,30 @@ impl Chunk<'_> {
         let place = SourceLocation::from_range(self.text, bytes);
         SourceLocation { line: self.line + place.line - 1, ..place }
     }
+
+    /// Returns the place in the file of the line with this number.
+    pub(crate) fn locate_line(self, number: usize) -> SourceLocation {
+        let line = self.text.lines().nth(number - self.line).unwrap_or_default();
+        SourceLocation { line: number, ..SourceLocation::from_range(line, 0..line.len()) }
+    }
+}
+
+/// Consecutive records of a file.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// The records, without their times of arrival.
+    pub records: Vec<Record>,
+    /// The line on which each record begins, or its row in a binary file, from 1.
+    pub lines: Vec<usize>,
+    /// The partition of the records, if the file names one.
+    pub partition: Option<u16>,
+}
+
+impl Batch {
+    pub(crate) fn push(&mut self, record: Record, line: usize) {
+        self.records.push(record);
+        self.lines.push(line);
+    }
 }
 
 /// Turns the lines of a file into records.
@@ -161,87 +205,41 @@ pub(crate) trait RecordParser {
         &mut self,
         chunk: Chunk<'_>,
         limit: usize,
-        records: &mut Vec<Record>,
+        batch: &mut Batch,
     ) -> Result<usize, Diagnostic>;
 }
 
-/// The records of a file, up to a limit or the first error.
-pub(crate) struct FileRecords<'a> {
+/// The records of a text file, up to a limit or the first error.
+pub(crate) struct FileRecords<'a, P> {
     name: &'a str,
-    /// `None` after the last chunk.
-    reader: Option<ReadBytes>,
-    parser: &'a mut dyn RecordParser,
-    /// Bytes that are not parsed yet, and the number of their first line.
-    unparsed: Vec<u8>,
+    lines: ByteLines,
+    parser: P,
+    /// Number of the first line that is not parsed yet.
     line: usize,
     remaining: usize,
-    parsed: VecDeque<Record>,
-    pub(crate) error: Option<Diagnostic>,
 }
 
-impl<'a> FileRecords<'a> {
-    pub(crate) fn new(
-        name: &'a str,
-        reader: ReadBytes,
-        parser: &'a mut dyn RecordParser,
-        limit: usize,
-    ) -> Self {
-        FileRecords {
-            name,
-            reader: Some(reader),
-            parser,
-            unparsed: Vec::new(),
-            line: 1,
-            remaining: limit,
-            parsed: VecDeque::new(),
-            error: None,
-        }
+impl<'a, P: RecordParser> FileRecords<'a, P> {
+    pub(crate) fn new(name: &'a str, reader: ReadBytes, parser: P, limit: usize) -> Self {
+        FileRecords { name, lines: ByteLines::new(reader), parser, line: 1, remaining: limit }
     }
 
-    /// Fills an empty vector with the next records, if there are any.
-    pub(crate) fn next_batch(&mut self, batch: &mut Vec<Record>) {
-        self.parse_more();
-        *batch = std::mem::replace(&mut self.parsed, std::mem::take(batch).into()).into();
-    }
-
-    /// Parses chunks until there is a record, or the file has ended or failed.
-    #[inline]
-    fn parse_more(&mut self) {
-        while self.parsed.is_empty()
-            && let Some(reader) = self.reader.take()
-        {
-            self.error = self.parse_chunk(reader).err();
-        }
-    }
-
-    /// Reads more bytes and parses the complete rows among them. Puts `reader` back only if more
-    /// records can follow.
-    fn parse_chunk(&mut self, mut reader: ReadBytes) -> Result<(), Diagnostic> {
+    /// Reads more bytes, and parses the complete rows among them.
+    fn parse_chunk(&mut self) -> Result<Batch, Diagnostic> {
         let unreadable =
             |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
-        let (wanted, bytes) = (CHUNK_BYTES.max(self.unparsed.len()), &mut self.unparsed);
-        let is_last = reader(wanted, bytes).map_err(unreadable)? < wanted;
-        if self.line == 1 && bytes.starts_with(BYTE_ORDER_MARK) {
-            bytes.drain(..BYTE_ORDER_MARK.len());
+        self.lines.read_more().map_err(unreadable)?;
+        let ByteLines { ref buffer, is_at_end: is_last, .. } = self.lines;
+        let end = if is_last { buffer.len() } else { end_of_last_row(buffer) };
+        let text = stormglass_text::as_text(&buffer[..end], self.line)
+            .map_err(|error| unreadable(error.to_string()))?;
+        let mut batch = Batch::default();
+        if end > 0 || is_last {
+            let chunk = Chunk { text, line: self.line, is_last };
+            self.lines.start = self.parser.parse(chunk, self.remaining, &mut batch)?;
+            self.line += count_lines(&buffer[..self.lines.start]);
         }
-        let line_at =
-            |offset: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..offset]).count();
-        let end = if is_last { bytes.len() } else { end_of_last_row(bytes) };
-        let text = str::from_utf8(&bytes[..end]).map_err(|error| {
-            let line = line_at(error.valid_up_to());
-            unreadable(format!("line {line} is not UTF-8 text")).help("save the file as UTF-8")
-        })?;
-        let mut records = Vec::from(std::mem::take(&mut self.parsed));
-        let chunk = Chunk { text, line: self.line, is_last };
-        let used = match end {
-            0 if !is_last => 0,
-            _ => self.parser.parse(chunk, self.remaining, &mut records)?,
-        };
-        (self.line, self.remaining) = (line_at(used), self.remaining - records.len());
-        bytes.drain(..used);
-        (self.parsed, self.reader) =
-            (records.into(), (!is_last && self.remaining > 0).then_some(reader));
-        Ok(())
+        Ok(batch)
     }
 }
 
@@ -253,13 +251,16 @@ fn end_of_last_row(bytes: &[u8]) -> usize {
     }
 }
 
-impl Iterator for FileRecords<'_> {
-    type Item = Record;
+impl<P: RecordParser> Iterator for FileRecords<'_, P> {
+    type Item = Result<Batch, Diagnostic>;
 
-    #[inline]
-    fn next(&mut self) -> Option<Record> {
-        self.parse_more();
-        self.parsed.pop_front()
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.remaining == 0 || self.lines.is_at_end {
+            return None;
+        }
+        let batch = self.parse_chunk();
+        self.remaining = batch.as_ref().map_or(0, |batch| self.remaining - batch.records.len());
+        Some(batch)
     }
 }
 

@@ -5,7 +5,8 @@
 //!
 //! * [`decoding`]: the interface to the decoders for binary samples.
 //! * [`file`](mod@file): input files, and the readers of CSV and JSON lines.
-//! * [`records`]: the records of a topic, each with its partition and arrival time.
+//! * [`records`]: the records of a topic, each with its partition and arrival time, and the
+//!   reader of samples.
 //! * [`rows`]: published and expected rows of sinks.
 
 #![warn(missing_docs)]

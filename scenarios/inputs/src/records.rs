@@ -4,7 +4,7 @@
 //! offset of a record in it.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use smol_str::SmolStr;
@@ -20,29 +20,27 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
-use crate::file::csv::CsvParser;
 use crate::file::fields::RecordFields;
-use crate::file::jsonl::JsonlParser;
-use crate::file::{InputFile, Loader};
+use crate::file::{Batch, Loader};
 
 mod irregularities;
 mod pace;
-mod sample;
+pub(crate) mod sample;
 mod subset;
 mod tables;
 #[cfg(test)]
 mod tests;
 mod zipf;
 
-use crate::file::{FileRecords, RecordParser};
 pub use irregularities::retention;
 use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 pub use pace::keep_pace;
 use sample::Sample;
-pub use sample::measure;
-use sample::reader::SampleReader;
+pub use sample::dump::{ConsoleLayout, DumpFormat};
+use sample::reader::{Batches, SampleReader};
+pub use sample::{BinaryFormat, SampleFormat, measure, read_sample};
 pub use subset::kept_subset;
-use tables::{TableCsvParser, TopicTable};
+use tables::TopicTable;
 pub use zipf::{Zipf, word};
 
 /// Builds the input log of a seed. The rows of a CSV file do not depend on the seed.
@@ -80,7 +78,7 @@ pub fn for_topic(
         let wanted = elements.take(limit.unwrap_or(*count).min(*count) as usize);
         let mut records = wanted.map(|text| Record::new(Instant::ZERO, text.as_str()));
         let input = InputSettings { backlog: scenario.input.backlog, ..input.clone() };
-        return Ok(distribute(&input, &[], seed, None, None, |_, _| records.next()));
+        return Ok(distribute(&input, &[], seed, |_, _| records.next()));
     }
     // Spouts read the changes that statements cause, not the statements.
     let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
@@ -128,94 +126,46 @@ fn build(
     let max_rows = |limit: &Option<u64>| {
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
-    // The records of a table that arrive at a fixed rate get their arrival time as timestamp.
-    let stamped = |nanos: u64, record: Option<Record>| match table {
-        Some(_) if input.pace == Pace::Rate => Some(tables::stamped(record?, Instant(nanos))),
-        _ => record,
-    };
-    let line_reader = table.map(|table| table.line_reader(input.source.file()));
-    let read_line = |line: Record| match &line_reader {
-        Some(read) => read(line),
-        None => Ok(line),
-    };
-    // A file is opened once, because it can be a pipe.
-    let (mut opened, mut named) = (None, RecordFields::default());
-    if let InputSource::Csv { file: name, limit, key, timestamp, headers }
-    | InputSource::Jsonl { file: name, limit, key, timestamp, headers } = &input.source
-    {
-        named = RecordFields { key: key.as_deref(), timestamp: timestamp.as_deref(), headers };
-        let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
-        let sample = Sample { name, table: table.map(|topic| topic.table), loader };
-        if let Some(format) = sample.format(&mut file)? {
-            let codec = table.and_then(|topic| topic.script.script().codec(&topic.table.name));
-            let (partitions, read_line, store) = (input.partitions, &read_line, file.store.take());
-            let reader = SampleReader { sample, codec, readers, named, read_line, partitions };
-            let (mut error, partition) = (None, NamedPartition::default());
-            let mut records = reader
-                .records(format, file, max_rows(limit))?
-                .map_while(|next| next.map_err(|problem| error = Some(problem)).ok())
-                .fuse();
-            let log = distribute(input, readers, seed, store, Some(&partition), |at, _| {
-                let (record, number) = records.next()?;
-                partition.set(number);
-                stamped(at, Some(record))
-            });
-            records.for_each(drop);
-            let empty = (log.is_empty() && needs_records)
-                .then(|| Diagnostic::new(name, "it has no records").help("it needs at least one"));
-            return error.or(empty).map_or(Ok(log), Err);
-        }
-        opened = Some(file);
-    }
-    // Builds the log from the opened text file, or from the files of a folder.
-    let read_file =
-        |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
-            let InputFile { reader, store, entries, .. } = opened.expect("the source is a file");
-            if let Some(table) = table.filter(|table| entries.is_some() && table.has_files()) {
-                let records = table.read_files(name, "", readers, loader)?;
-                let mut records = records.into_iter().take(max_rows(limit));
-                return Ok(distribute(input, readers, seed, None, None, |at, _| {
-                    stamped(at, records.next())
-                }));
-            }
-            let mut records = FileRecords::new(name, reader, parser, max_rows(limit));
-            let log = distribute_batches(input, readers, seed, store, None, &mut |at, _, batch| {
-                match table {
-                    Some(_) => batch.extend(stamped(at, records.next())),
-                    None => records.next_batch(batch),
-                }
-            });
-            // Read the rest, so that errors are also reported for rows that `input.for` leaves out.
-            records.by_ref().for_each(drop);
-            records.error.map_or(Ok(log), Err)
-        };
     match &input.source {
-        InputSource::Csv { file, limit, .. } => {
-            let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
-            let layout = layouts.next();
-            if layouts.any(|other| Some(other) != layout) {
-                let message = format!("the spouts that read `{file}` expect different columns");
-                let help = "give them the same `record_layout`, or a topic each";
-                return Err(Diagnostic::new("", message).help(help));
+        InputSource::Csv { file: name, limit, key, timestamp, headers }
+        | InputSource::Jsonl { file: name, limit, key, timestamp, headers } => {
+            // A file is opened once, because it can be a pipe.
+            let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
+            if let Some(table) = table.filter(|table| file.entries.is_some() && table.has_files()) {
+                let mut records = table.read_files(name, "", readers, loader)?;
+                records.truncate(max_rows(limit));
+                let batches = Box::new([Ok(Batch { records, ..Batch::default() })].into_iter());
+                return distribute_sample(input, readers, seed, None, true, batches);
             }
-            let csv = CsvParser { name: file, layout, named, columns: None };
-            let log =
-                read_file(file, limit, &mut TableCsvParser { csv, table, json_columns: None })?;
+            let is_csv = matches!(input.source, InputSource::Csv { .. });
+            let sample = Sample { name, is_csv, table: table.map(|topic| topic.table), loader };
+            let line_reader = table.map(|table| table.line_reader(name));
+            let reader = SampleReader {
+                sample,
+                topic: table,
+                readers,
+                named: RecordFields {
+                    key: key.as_deref(),
+                    timestamp: timestamp.as_deref(),
+                    headers,
+                },
+                read_line: &|line| match &line_reader {
+                    Some(read) => read(line),
+                    None => Ok(line),
+                },
+                partitions: input.partitions,
+                may_be_empty: !needs_records,
+                is_for_avro: false,
+            };
+            let format = sample.format(&mut file)?;
+            let store = file.store.take();
+            let batches = reader.batches(format, file, max_rows(limit))?;
+            let log = distribute_sample(input, readers, seed, store, table.is_some(), batches)?;
             if log.is_empty() && needs_records {
-                let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
-                return Err(problem.help("it needs at least one row"));
+                let problem = Diagnostic::new("", format!("`{name}` has no records"));
+                return Err(problem.help("it needs at least one"));
             }
             Ok(log)
-        }
-        InputSource::Jsonl { file, limit, .. } => {
-            let seen = BTreeSet::new();
-            let mut parser = JsonlParser { name: file, readers, named, convert: &read_line, seen };
-            let log = read_file(file, limit, &mut parser)?;
-            if log.is_empty() && needs_records {
-                let problem = Diagnostic::new("", format!("`{file}` is empty"));
-                return Err(problem.help("it needs at least one line"));
-            }
-            if log.is_empty() { Ok(log) } else { parser.finish().map(|()| log) }
         }
         InputSource::Rows { count, limit } => {
             let Some(table) = table else {
@@ -224,7 +174,7 @@ fn build(
             };
             let rows = table.generate(input, *count as usize, seed)?;
             let mut rows = rows.into_iter().take(max_rows(limit));
-            Ok(distribute(input, readers, seed, None, None, |_, _| rows.next()))
+            Ok(distribute(input, readers, seed, |_, _| rows.next()))
         }
         InputSource::Words { count, vocabulary, skew, shift } => {
             let skew_ppm = (skew * 1e6 + 0.5) as u32;
@@ -238,7 +188,7 @@ fn build(
                 let rank = shifts.word_index(zipf.rank(rng.next_u64()), nanos);
                 Some(Record::new(Instant::ZERO, words[rank as usize].clone()))
             };
-            Ok(distribute(input, readers, seed, None, None, next_word))
+            Ok(distribute(input, readers, seed, next_word))
         }
         InputSource::Generator { name, limit } => {
             let Some(generate) = registry.generator(name) else {
@@ -252,7 +202,7 @@ fn build(
                 remaining = remaining.checked_sub(1)?;
                 Some(Record::new(Instant::ZERO, generate(seed, at)?))
             };
-            let log = distribute(input, readers, seed, None, None, next_record);
+            let log = distribute(input, readers, seed, next_record);
             if log.is_empty() || log.len() > MAX_RECORDS {
                 let what = if log.is_empty() { "produces no records" } else { "does not end" };
                 let problem = Diagnostic::new("", format!("generator `{name}` {what}"));
@@ -304,6 +254,39 @@ pub fn duration(log: &InputLog) -> Span {
 /// The partition, if any, that a file names for the latest record.
 type NamedPartition = Cell<Option<u16>>;
 
+/// Distributes the records of a sample. Those of a table that arrive at a fixed rate get their
+/// arrival time as timestamp.
+fn distribute_sample(
+    input: &InputSettings,
+    readers: &[&dyn Spout],
+    seed: u64,
+    store: Option<Arc<dyn SegmentStore>>,
+    is_table: bool,
+    batches: Batches<'_>,
+) -> Result<InputLog, Diagnostic> {
+    let mut error = None;
+    let mut batches = batches.map_while(|next| next.map_err(|why| error = Some(why)).ok()).fuse();
+    let partition = NamedPartition::default();
+    let mut unread = VecDeque::new();
+    let mut refill = |at, _, records: &mut Vec<Record>| {
+        while unread.is_empty()
+            && let Some(batch) = batches.next()
+        {
+            partition.set(batch.partition);
+            unread = batch.records.into();
+        }
+        if is_table && input.pace == Pace::Rate {
+            records.extend(unread.pop_front().map(|record| tables::stamped(record, Instant(at))));
+        } else {
+            *records = std::mem::take(&mut unread).into();
+        }
+    };
+    let log = distribute_batches(input, readers, seed, store, Some(&partition), &mut refill);
+    // Read the rest, so that errors are also reported for rows that `input.for` leaves out.
+    batches.for_each(drop);
+    error.map_or(Ok(log), Err)
+}
+
 /// Distributes records over the partitions.
 ///
 /// `next` returns each record, given its arrival in nanoseconds and its position. A partition ends
@@ -314,13 +297,11 @@ fn distribute(
     input: &InputSettings,
     readers: &[&dyn Spout],
     seed: u64,
-    store: Option<Arc<dyn SegmentStore>>,
-    named_partition: Option<&NamedPartition>,
     mut next: impl FnMut(u64, Root) -> Option<Record>,
 ) -> InputLog {
     let refill =
         &mut |nanos, position, batch: &mut Vec<Record>| batch.extend(next(nanos, position));
-    distribute_batches(input, readers, seed, store, named_partition, refill)
+    distribute_batches(input, readers, seed, None, None, refill)
 }
 
 /// As [`distribute`], but `refill` may append further records, which are then not moved again.

@@ -71,7 +71,7 @@ fn query(sql: &str, records: &str, settings: &[&str], more: &str, seed: u64) -> 
         "name = \"q\"\ninput = {{ rate = \"20/s\", partitions = 1, csv.file = \"in.csv\" }}\n\
          topology.name = \"q\"\ntopology.sql = \"\"\"{sql}\n\"\"\"\n{more}"
     );
-    setup(&text, &format!("header\n{records}"), settings, &Registry::default(), seed)
+    setup(&text, &format!("record\n{records}"), settings, &Registry::default(), seed)
 }
 
 /// Runs a Rust topology over these records.
@@ -79,7 +79,7 @@ fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> R
     let text = "name = \"j\"\ntopology.name = \"j\"\n\
                 input = { rate = \"1/s\", partitions = 1, csv.file = \"in.csv\" }";
     let registry = Registry::default().with("j", topology);
-    setup(text, &format!("header\n{records}"), settings, &registry, 0).run()
+    setup(text, &format!("record\n{records}"), settings, &registry, 0).run()
 }
 
 fn why_inconclusive(outcome: &RunOutcome) -> &Why {

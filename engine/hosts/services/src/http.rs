@@ -85,7 +85,8 @@ impl Stub {
         let Some(file) = file else { return Ok(stub) };
         let help = r#"help: write answers such as {"GET /users/*": {"status": 200, "body": {}}}"#;
         let invalid = |problem: String| format!("{}: {problem}\n{help}", file.display());
-        let text = fs::read_to_string(file).map_err(|error| invalid(error.to_string()))?;
+        let bytes = fs::read(file).map_err(|error| invalid(error.to_string()))?;
+        let text = stormglass_text::decode(&bytes).map_err(|error| invalid(error.to_string()))?;
         stub.answers = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         for (pattern, Answer { status, .. }) in &stub.answers {
             if !pattern.contains(" /") {

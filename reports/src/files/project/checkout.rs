@@ -108,7 +108,7 @@ impl Checkout {
             _ = std::fs::File::open(real)
                 .and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
         }
-        FileContent::of(&String::from_utf8_lossy(&head))
+        FileContent::of(&stormglass_text::preview(&head))
     }
 
     /// Lists the files below a folder by name. Hidden and `skipped` folders are not searched, nor

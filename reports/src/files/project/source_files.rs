@@ -31,12 +31,21 @@ fn is_test(path: &Path) -> bool {
 }
 
 impl ProjectSources {
-    /// Returns the text of a file that was found in `folder`; empty if it cannot be read. A file
-    /// outside the repository is an error.
+    /// Returns the text of a file that was found in `folder`; empty if it cannot be opened. A file
+    /// outside the repository is an error. So is one that is not text, if it concerns Flink.
     pub(super) fn found_text(&self, folder: &str, path: &str) -> Result<String, Diagnostic> {
         self.checkout.confine(Path::new(folder), path)?;
         let bytes = std::fs::read(self.checkout.real(path)).unwrap_or_default();
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        stormglass_text::decode(&bytes).or_else(|error| {
+            let legible = stormglass_text::preview(&bytes);
+            if legible.contains("flink")
+                || calls_table_api(&legible)
+                || declaration_line(&legible).is_some()
+            {
+                return Err(Diagnostic::new(path, error.to_string()));
+            }
+            Ok(String::new())
+        })
     }
 
     /// Reads the source files among the `paths` of a folder.

@@ -466,7 +466,8 @@ impl ProjectSources {
 }
 
 pub(super) fn has_ending(path: &str, endings: &[&str]) -> bool {
-    path.rsplit_once('.').is_some_and(|(_, ending)| endings.contains(&ending))
+    path.rsplit_once('.')
+        .is_some_and(|(_, ending)| endings.contains(&&*ending.to_ascii_lowercase()))
 }
 
 pub(super) fn is_within(path: &str, folders: &[String]) -> bool {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::Value;
+use stormglass_applications::input;
 use stormglass_applications::job::{
     ApplicationJob, DEFAULT_BROKERS, Executable, InputTopic, Postgres, Services, Stub,
 };
@@ -15,21 +16,25 @@ use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::campaign::fingerprint::code_files;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
+use stormglass_inputs::records::{SampleFormat, read_sample};
 use stormglass_sim::settings::suggest;
 
 use super::storm;
 use crate::cli::application::ApplicationArgs;
 use crate::cli::script::ScriptArgs;
+use crate::files::Files;
 use crate::files::jar::is_jar;
 use crate::files::jars::jars_in;
 use crate::kinds::classify::Kind;
+use crate::stderr::note;
 
 const DEFAULT_INSTANCES: u8 = 2;
 const DEFAULT_PARTITIONS: u32 = 3;
+const MAX_PARTITIONS: u32 = 100;
 
 /// Builds the job and reads its input files. `path` names a jar or a Flux file, and is empty with
 /// `--program`. The `recorded` inputs of a case take the place of the files.
-pub(super) fn job(
+pub(crate) fn job(
     kind: Kind,
     path: &str,
     script: &ScriptArgs,
@@ -85,22 +90,22 @@ pub(super) fn job(
         // A topic can have several files.
         let position = inputs.iter().filter(|input: &&InputTopic| input.topic == *topic).count();
         let mut of_topic = recorded.iter().filter(|input| input.topic == *topic);
-        let lines = match of_topic.nth(position) {
-            Some(input) => input.lines.clone(),
-            None => output::read(file)?.lines().map(String::from).collect(),
-        };
-        inputs.push(InputTopic {
+        let key_field = args.key_fields.iter().find(|(named, _)| named == topic);
+        let mut input = InputTopic {
             topic: topic.clone(),
             file: file.display().to_string(),
-            lines,
-            key_field: args
-                .key_fields
-                .iter()
-                .find(|(named, _)| named == topic)
-                .map(|entry| entry.1.clone()),
+            lines: Vec::new(),
+            key_field: key_field.map(|(_, field)| field.clone()),
             avro_schema: schema.map(|(_, file)| output::read(file)).transpose()?,
-        });
+        };
+        match of_topic.nth(position) {
+            Some(recorded) => input.lines.clone_from(&recorded.lines),
+            None => read_records(&mut input)?,
+        }
+        inputs.push(input);
     }
+    let highest = input::read(&inputs)?.iter().filter_map(|record| record.partition).max();
+    let partitions = highest.unwrap_or(0).clamp(DEFAULT_PARTITIONS - 1, MAX_PARTITIONS - 1) + 1;
     let tables = args.tables.iter().map(|sink| (sink.clone(), Shape::Table));
     let mut job = ApplicationJob {
         name,
@@ -111,7 +116,7 @@ pub(super) fn job(
         next: args.next.clone(),
         brokers: args.brokers.map_or(DEFAULT_BROKERS, usize::from),
         has_aborted_input: args.aborted_input,
-        partitions: args.partitions.unwrap_or(DEFAULT_PARTITIONS),
+        partitions: args.partitions.unwrap_or(partitions),
         guarantee: serde_json::from_value(args.guarantee.clone().into())?,
         allowed: script.allowed.clone(),
         shapes: tables
@@ -130,6 +135,19 @@ pub(super) fn job(
         job.instances = 1;
     }
     Ok(job)
+}
+
+/// Fills an input with the records of its file.
+fn read_records(input: &mut InputTopic) -> Result<(), CommandError> {
+    let files = Files::Folder(PathBuf::new());
+    let key = input.key_field.as_deref();
+    let (format, batches) =
+        read_sample(&input.file, key, input.avro_schema.is_some(), &|name| files.load(name))?;
+    if format == SampleFormat::Csv && key.is_none() && input.avro_schema.is_none() {
+        note!("note: the first line of {} is its header, and no record", input.file);
+    }
+    input.set_records(format, batches);
+    Ok(())
 }
 
 /// Reads the files of the database and of the stubs.

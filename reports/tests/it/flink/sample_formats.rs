@@ -189,3 +189,97 @@ fn a_pinned_case_names_the_files_that_it_needs() {
     assert_shows(&folder.run(&["pin", "a.json"]), 0, &["today's job.sql, c.jsonl;"]);
     assert_shows(&folder.run(&["replay", "regressions/a.case.json"]), 1, &["same digest"]);
 }
+
+#[test]
+fn a_sample_that_would_need_a_guess_is_refused_with_its_line() {
+    let folder = samples("ambiguous");
+    let columns = "id INT, amount INT, paid BOOLEAN";
+    for (format, file, text, place, cause) in [
+        ("json", "a.csv", "id,discount,paid\n1,2,true\n", 1, "no column `amount`"),
+        ("json", "a.csv", "id,amount,paid\n1,2,true\n\n2,n/a,true\n", 4, "n/a"),
+        ("csv", "a.csv", "id,amount,paid\n1,2,true\nTotal,2,true\n", 3, "Total"),
+        ("json", "a.csv", "id,amount,paid\n1,2,maybe\n", 2, "`paid` is BOOLEAN"),
+        ("csv', 'csv.field-delimiter' = '|", "a.csv", "id|total|paid\n1|2|true\n", 1, "`amount`"),
+        ("json", "a.jsonl", "{\"id\":1}\n{\"id\":2},\n", 2, "`,` follows the JSON value"),
+        ("json", "a.jsonl", "{\"id\":1}{\"id\":\n", 1, "follows the JSON value"),
+        ("json", "a.json", "[\n{\"id\":1},\n{\"id\":2}\n{\"id\":3}]\n", 4, "this is not JSON"),
+        ("json", "a.json", "[\n{\"id\":1},\n", 2, "this is not JSON"),
+        ("json", "a.json", "[\n{\"id\":1},\n{\n\"id\":\"x\"}]\n", 3, "`id` is INT"),
+        ("json", "a.txt", "d\":1}\nOffset:1\tk\t{}\nOffset:2\tk\t{}\n", 1, "this line lacks"),
+    ] {
+        folder.write(file, text);
+        let output = select(&folder, "*", &kafka(columns, format), file);
+        assert_shows(&output, 64, &[&format!("{file}:{place}:"), cause]);
+    }
+    std::fs::write(folder.path("latin.csv"), b"id\n1\n\xe4\n").unwrap();
+    let output = select(&folder, "*", &kafka("id STRING", "json"), "latin.csv");
+    assert_shows(&output, 64, &["latin.csv", "line 3 is not UTF-8"]);
+}
+
+#[test]
+fn csv_is_converted_to_the_format_of_its_table() {
+    let folder = samples("converted");
+    let columns = "id INT, placed TIMESTAMP(3), paid BOOLEAN, note STRING";
+    let read = |format, file| rows(select(&folder, "*", &kafka(columns, format), file));
+    let row = |id| format!("{id},2026-03-04 10:00:00,true,\"a,b|\"\n");
+    folder.write("clean.csv", &format!("id,placed,paid,note\n{}", [1, 2, 3].map(row).concat()));
+    let expected = read("json", "clean.csv");
+    folder.write(
+        "other.TSV",
+        &format!(
+            "note\tpaid\tplaced\tid\n{}",
+            [1, 2, 3].map(|id| { format!("a,b|\ttrue\t2026-03-04 10:00:00\t{id}\n") }).concat()
+        ),
+    );
+    for format in ["csv", "csv', 'csv.field-delimiter' = '|", "debezium-json"] {
+        assert_eq!(read(format, "other.TSV"), expected, "{format}");
+    }
+    folder.write(
+        "iso.csv",
+        "id;placed;paid;note\n1;2026-03-04T10:00:00;1;a,b|\n2;2026-03-04T11:00:00+01:00;t;a,b|
+3;2026-03-04 10:00:00.000Z;TRUE;a,b|\n",
+    );
+    for format in ["json", "json', 'json.timestamp-format.standard' = 'ISO-8601"] {
+        assert_eq!(read(format, "iso.csv"), expected, "{format}");
+    }
+}
+
+#[test]
+fn json_values_can_span_the_chunks_of_a_large_file() {
+    let folder = samples("large");
+    let row = |id| serde_json::json!({"id": id % 3, "note": "x".repeat(999)});
+    let values = Vec::from_iter((0..200).map(row));
+    folder.write("array.json", &format!("{:#}", serde_json::json!(values)));
+    folder.write("stream.json", &String::from_iter(values.iter().map(|row| format!("{row:#}\n"))));
+    for file in ["array.json", "stream.json"] {
+        let output = select(&folder, "COUNT(*) AS n", &kafka("id INT", "json"), file);
+        assert_shows(&output, 0, &[r#"{"n":200}"#]);
+        assert!(!output.out.contains(r#"{"n":201}"#));
+    }
+}
+
+#[test]
+#[cfg(feature = "protobuf")]
+fn the_features_of_a_protobuf_edition_say_what_an_absent_field_is() {
+    let folder = samples("editions");
+    let table = kafka("id INT, note STRING, amount INT", "protobuf");
+    let expected = [r#"{"id":1,"note":"a","amount":5}"#, r#"{"id":2,"note":null,"amount":0}"#];
+    assert_shows(&select(&folder, "*", &table, "editions.pb"), 0, &expected);
+}
+
+#[test]
+fn a_folder_has_its_scripts_however_they_are_saved() {
+    let folder = Folder::new("sample-formats-scripts");
+    let script = "\u{feff}-- The job\rCREATE TABLE t (id INT) WITH ('connector' = 'kafka',\r\
+        'topic' = 't', 'format' = 'json');\r-- The result\r\
+        CREATE TABLE o WITH ('connector' = 'print') AS SELECT id + 1 AS id FROM t;\r";
+    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    std::fs::write(folder.path("job.sql"), utf16(script)).unwrap();
+    std::fs::write(folder.path("o.jsonl"), utf16("\u{feff}{\"id\":2}\r\n")).unwrap();
+    std::fs::write(folder.path("Other.java"), b"// J\xfcrgen\nclass Other {}\n").unwrap();
+    folder.write("t.csv", "id\r1\r");
+    let run = "stormglass run . --input t=t.csv --expect o=o.jsonl --fault none";
+    assert_shows(&folder.shell(run), 0, &["passed"]);
+    std::fs::write(folder.path("job.sql"), b"-- The job\n-- J\xfcrgen\nSELECT 1;").unwrap();
+    assert_shows(&folder.shell(run), 64, &["job.sql", "line 2 is not UTF-8"]);
+}

@@ -1,17 +1,23 @@
-//! Reads the input files of an application as Kafka records.
+//! The input of an application as Kafka records.
 //!
-//! Each line is a record's value, unless it is a JSON object with `value` and no keys besides
-//! `key`, `timestamp`, `partition` and `headers`.
+//! A job keeps each sample as lines, and so does its case. Each line is a record's value, unless it
+//! is an *envelope*: a JSON object with `value` and no keys besides `key`, `timestamp`, `partition`
+//! and `headers`.
+
+use std::collections::BTreeMap;
 
 use apache_avro::Schema;
-use apache_avro::writer::datum::GenericDatumWriter;
-use serde_json::{Map, Value};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
 use stormglass_connectors::kafka::model::record::TopicRecord;
+use stormglass_inputs::file::{Batch, is_csv, serialized};
+use stormglass_inputs::records::SampleFormat;
 use stormglass_kafka_wire::registry::{RegisteredSchema, SchemaRegistry};
 
 use crate::job::{EPOCH, InputTopic};
 use crate::rows::{Row, decode};
 
+mod avro;
 #[cfg(test)]
 mod tests;
 
@@ -21,12 +27,50 @@ const ENVELOPE: [&str; 5] = ["key", "value", "timestamp", "partition", "headers"
 const TIME_SPAN: i64 = 60_000;
 
 #[derive(Clone, Debug)]
-pub(crate) struct InputRecord {
+pub struct InputRecord {
     pub(crate) topic: String,
-    pub(crate) partition: Option<u32>,
+    pub partition: Option<u32>,
     /// Position in the file, from 0.
     pub(crate) number: u32,
-    pub(crate) record: TopicRecord,
+    pub record: TopicRecord,
+}
+
+impl InputTopic {
+    /// Sets the lines to the records of a sample. Empty lines keep their numbers as in the file.
+    pub fn set_records(&mut self, format: SampleFormat, batches: Vec<Batch>) {
+        let bytes = |bytes: &[u8]| match str::from_utf8(bytes) {
+            Ok(text) => json!(text),
+            Err(_) => json!({"$hex": String::from_iter(bytes.iter().map(|b| format!("{b:02x}")))}),
+        };
+        for Batch { records, lines, partition } in batches {
+            for (record, number) in records.iter().zip(lines) {
+                self.lines.resize(self.lines.len().max(number - 1), String::new());
+                let value = match format {
+                    SampleFormat::Lines(_) => {
+                        self.lines.push(record.text.to_string());
+                        continue;
+                    }
+                    // Unlike the strings of a dump, these are not in Avro's JSON encoding.
+                    SampleFormat::Csv if self.avro_schema.is_some() => {
+                        serde_json::from_str(&record.text).ok()
+                    }
+                    _ => record.value().map(bytes),
+                };
+                let headers = record.headers().iter();
+                let mut envelope = json!({
+                    "key": record.key().map(bytes),
+                    "timestamp": record.producer_timestamp(),
+                    "partition": partition,
+                    "headers": Vec::from_iter(headers.map(|(name, value)| (&**name, bytes(value)))),
+                });
+                if let Value::Object(fields) = &mut envelope {
+                    fields.retain(|_, field| !field.is_null() && *field != json!([]));
+                }
+                envelope["value"] = json!(value);
+                self.lines.push(envelope.to_string());
+            }
+        }
+    }
 }
 
 /// Registers the schemas of the input, and returns their ids.
@@ -51,7 +95,10 @@ pub(crate) fn rows(inputs: &[InputTopic], records: &[InputRecord]) -> Vec<Row> {
 }
 
 /// Returns the records in arrival order. Files are merged by timestamp, and each keeps its order.
-pub(crate) fn read(inputs: &[InputTopic]) -> Result<Vec<InputRecord>, String> {
+///
+/// # Errors
+/// If a line or a schema is invalid.
+pub fn read(inputs: &[InputTopic]) -> Result<Vec<InputRecord>, String> {
     let mut records = Vec::new();
     for (input, id) in inputs.iter().zip(register(inputs, &mut SchemaRegistry::default())) {
         let schema = input.avro_schema.as_deref().map(Schema::parse_str).transpose();
@@ -86,16 +133,33 @@ fn parse(
     let envelope = json.as_object().filter(is_envelope);
     let field = |name| envelope.and_then(|fields| fields.get(name)).unwrap_or(&Value::Null);
     let content = if envelope.is_some() { field("value") } else { &json };
+    // The value of a dump is a string, which can have the JSON with the fields.
+    let inner = content.as_str().filter(|text| text.starts_with('{'));
     let value = match avro {
-        Some((id, schema)) if !content.is_null() => Some(to_avro(content, id, schema)?),
+        Some((id, schema)) if !content.is_null() => {
+            let fields: BTreeMap<String, &RawValue> =
+                serde_json::from_str(line).unwrap_or_default();
+            let inner = if *schema == Schema::String { None } else { inner };
+            // A number that is taken as it is written keeps all its digits.
+            let written = match content {
+                Value::String(_) => &content.to_string(),
+                _ if envelope.is_some() => fields["value"].get(),
+                _ => line,
+            };
+            let bytes = avro::encode(inner.unwrap_or(written), id, schema, inner.is_some());
+            Some(bytes.map_err(|why| format!("the value does not fit the schema: {why}"))?)
+        }
         _ if envelope.is_some() => to_bytes(content)?,
         _ => Some(line.into()),
     };
     let key = match &input.key_field {
-        Some(name) => {
-            content.get(name).ok_or(format!("the value has no field `{name}` for its key"))?
+        // The reader of a CSV file has set the key from its column.
+        Some(name) if !(is_csv(&input.file) && content.is_string()) => {
+            let inner: Option<Value> = inner.and_then(|text| serde_json::from_str(text).ok());
+            let key = inner.as_ref().unwrap_or(content).get(name);
+            key.ok_or(format!("the value has no field `{name}` for its key"))?.clone()
         }
-        None => field("key"),
+        _ => field("key").clone(),
     };
     let number = |name| match field(name) {
         Value::Null => Ok(None),
@@ -104,11 +168,15 @@ fn parse(
         }
     };
     let timestamp = number("timestamp")?.map_or(time, u64::cast_signed);
-    let mut record = TopicRecord::new(timestamp, to_bytes(key)?.as_deref(), value.as_deref());
-    if !field("headers").is_null() {
-        for (name, value) in field("headers").as_object().ok_or("`headers` must be an object")? {
-            record.headers.push((name.clone(), to_bytes(value)?.unwrap_or_default()));
-        }
+    let mut record = TopicRecord::new(timestamp, to_bytes(&key)?.as_deref(), value.as_deref());
+    // A list of pairs keeps the order of the headers, and can repeat a name.
+    let headers: Vec<(String, Value)> = match field("headers").clone() {
+        Value::Null => Vec::new(),
+        Value::Object(headers) => headers.into_iter().collect(),
+        pairs => serde_json::from_value(pairs).map_err(|_| "`headers` must be an object")?,
+    };
+    for (name, value) in headers {
+        record.headers.push((name, to_bytes(&value)?.unwrap_or_default()));
     }
     let partition = number("partition")?.map(|partition| partition as u32);
     Ok(InputRecord { topic: input.topic.clone(), partition, number: 0, record })
@@ -117,33 +185,9 @@ fn parse(
 /// Serializes a key or value. A string becomes its text; `{"$long": 1}` and similar objects become
 /// the bytes of Kafka's serializers.
 fn to_bytes(value: &Value) -> Result<Option<Vec<u8>>, String> {
-    let single_field = value
-        .as_object()
-        .filter(|fields| fields.len() == 1)
-        .and_then(|fields| fields.iter().next());
-    let bytes = match (value, single_field.map(|(kind, inner)| (kind.as_str(), inner))) {
-        (Value::Null, _) => return Ok(None),
-        (Value::String(text), _) => Some(text.clone().into_bytes()),
-        (_, Some(("$long", inner))) => inner.as_i64().map(|n| n.to_be_bytes().into()),
-        (_, Some(("$int", inner))) => {
-            inner.as_i64().and_then(|n| i32::try_from(n).ok()).map(|n| n.to_be_bytes().into())
-        }
-        (_, Some(("$double", inner))) => inner.as_f64().map(|n| n.to_be_bytes().into()),
-        (_, Some(("$hex", inner))) => inner.as_str().and_then(|digits| {
-            let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-            (0..digits.len()).step_by(2).map(byte).collect()
-        }),
-        _ => Some(value.to_string().into_bytes()),
-    };
-    bytes.map(Some).ok_or(format!("the value in {value} does not fit its type"))
-}
-
-/// Confluent's framing: a zero, the id of the schema, and the datum.
-fn to_avro(value: &Value, id: u32, schema: &Schema) -> Result<Vec<u8>, String> {
-    let encode = || {
-        let datum = apache_avro::types::Value::try_from(value.clone())?.resolve(schema)?;
-        GenericDatumWriter::builder(schema).build()?.write_value_to_vec(datum)
-    };
-    let datum = encode().map_err(|error| format!("the value does not fit the schema: {error}"))?;
-    Ok([&[0][..], &id.to_be_bytes(), &datum].concat())
+    Ok(match value {
+        Value::Null => None,
+        Value::String(text) => Some(text.clone().into_bytes()),
+        _ => Some(serialized(value)?.unwrap_or_else(|| value.to_string().into_bytes())),
+    })
 }

@@ -15,7 +15,7 @@
 pub mod cause;
 pub mod checker;
 mod files;
-mod input;
+pub mod input;
 pub mod job;
 pub mod ledger;
 mod network;

@@ -96,7 +96,7 @@ impl JoinedScript {
 /// Whether a text begins with a statement, after any comments.
 fn is_sql(text: &str) -> bool {
     let start = concat!(
-        r"(?i)\A(?:[\s\x{feff}]|--.*\n|/\*(?s:.*?)\*/)*(?:(?:CREATE|INSERT|DROP|USE|BEGIN|EXECUTE|",
+        r"(?i)\A(?:\s|--.*\n|/\*(?s:.*?)\*/)*(?:(?:CREATE|INSERT|DROP|USE|BEGIN|EXECUTE|",
         r"EXPLAIN|WITH|LOAD)\s+[\w`]|SELECT\s+[^=]|SET\s+['\w]|ADD\s+JAR)"
     );
     regex(start).is_match(text)

@@ -827,8 +827,7 @@ impl ParsedFile {
 
 /// Adds a script under `scripts`, without its secrets.
 pub(super) fn add_script(scenario: &mut TreeNode, file: &str, script: &str) {
-    let script = redact_secrets(script.strip_prefix('\u{feff}').unwrap_or(script));
-    *scenario.child("scripts").child(file) = script.into();
+    *scenario.child("scripts").child(file) = redact_secrets(script).into();
 }
 
 /// Writes a table as TOML. `path` is empty, or ends with a dot.

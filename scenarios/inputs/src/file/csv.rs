@@ -1,5 +1,5 @@
 //! Reads CSV files as spreadsheets, data frames and databases write them. Columns are matched by
-//! the names in the header.
+//! the names in the header, which also shows whether commas, tabs or semicolons separate them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,10 +13,13 @@ use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Instant;
 
 use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
-use crate::file::{Chunk, RecordParser};
+use crate::file::{Batch, Chunk, RecordParser, has_ending};
 
 #[cfg(test)]
 mod tests;
+
+/// The header of a file whose rows are records as they are written.
+const NO_NAMES: &str = "record";
 
 /// A row of a file, without its line end.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,7 +28,7 @@ pub struct CsvRow<'a> {
     pub line: usize,
     /// The row as it is written. A quoted field can contain line breaks.
     pub text: &'a str,
-    has_quote: bool,
+    delimiter: u8,
     /// Whether a quote is not closed. The row then ends with its first line.
     has_open_quote: bool,
 }
@@ -33,11 +36,35 @@ pub struct CsvRow<'a> {
 impl<'a> CsvRow<'a> {
     /// Returns the values, without quotes and surrounding white space.
     pub fn values(&self) -> Vec<String> {
-        CsvFields::new(self.text).map(|value| value.unwrap_or_default().trim().into()).collect()
+        self.fields().map(|value| value.unwrap_or_default().trim().into()).collect()
+    }
+
+    fn fields(&self) -> CsvFields<'a> {
+        CsvFields::with_delimiter(self.text, self.delimiter)
+    }
+
+    /// Returns the fields at these positions, separated by `delimiter`. Returns `None` unless the
+    /// row has `width` fields.
+    fn select(&self, positions: &[usize], width: usize, delimiter: char) -> Option<String> {
+        let fields = Vec::from_iter(self.raw_fields());
+        if fields.len() != width {
+            return None;
+        }
+        let mut row = String::new();
+        for field in positions.iter().map(|at| fields[*at]) {
+            if field.contains(delimiter) && !field.starts_with('"') {
+                row.extend(["\"", &field.replace('"', "\"\""), "\""]);
+            } else {
+                row += field;
+            }
+            row.push(delimiter);
+        }
+        row.pop();
+        Some(row)
     }
 
     fn raw_fields(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        let mut fields = CsvFields::new(self.text);
+        let mut fields = self.fields();
         std::iter::from_fn(move || fields.next_raw())
     }
 }
@@ -46,6 +73,7 @@ impl<'a> CsvRow<'a> {
 pub struct CsvFile<'a> {
     name: &'a str,
     chunk: Chunk<'a>,
+    delimiter: u8,
     header: CsvRow<'a>,
     rest: &'a str,
     next_line: usize,
@@ -65,7 +93,7 @@ impl<'a> Iterator for CsvFile<'a> {
         if has_quote {
             match self.quoted_row() {
                 None if !self.chunk.is_last => return None,
-                Some(row) if is_one_row(row) => text = row,
+                Some(row) if is_one_row(row, self.delimiter) => text = row,
                 _ => (text, has_open_quote) = (self.rest.split_inclusive('\n').next()?, true),
             }
             self.next_line += text.trim_end_matches('\n').matches('\n').count();
@@ -74,21 +102,21 @@ impl<'a> Iterator for CsvFile<'a> {
         self.rest = &self.rest[text.len()..];
         let text =
             text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line));
-        Some(CsvRow { line, text, has_quote, has_open_quote })
+        Some(CsvRow { line, text, delimiter: self.delimiter, has_open_quote })
     }
 }
 
-/// Returns the length of the first line and its number of commas. Returns `None` if the line has a
-/// quote, or ends after the last complete block of `text`.
+/// Returns the length of the first line and its number of delimiters. Returns `None` if the line
+/// has a quote, or ends after the last complete block of `text`.
 #[inline(always)]
-fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
+fn measure_line(text: &[u8], delimiter: u8) -> Option<(usize, usize)> {
     const BLOCK: usize = 16;
     // A window into this array masks out the bytes of a block that lie beyond `length`.
     const WEIGHTS: &[u8] = [[1; BLOCK], [0; BLOCK]].as_flattened();
     // Compiles to vector instructions. `memchr` counts most of a short text byte by byte.
     let count = |block: &[u8; BLOCK], length: usize| {
         let weighted = block.iter().zip(&WEIGHTS[BLOCK - length..][..BLOCK]);
-        let commas = weighted.map(|(byte, weight)| u8::from(*byte == b',') & weight);
+        let commas = weighted.map(|(byte, weight)| u8::from(*byte == delimiter) & weight);
         usize::from(commas.fold(0, u8::wrapping_add))
     };
     let length = memchr::memchr2(b'\n', b'"', text).filter(|end| text[*end] == b'\n')?;
@@ -99,8 +127,8 @@ fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
 
 /// Whether these lines plausibly form one row. Otherwise a stray quote would swallow all rows up to
 /// the next quoted field.
-fn is_one_row(row: &str) -> bool {
-    let mut fields = CsvFields::new(row.trim_end());
+fn is_one_row(row: &str, delimiter: u8) -> bool {
+    let mut fields = CsvFields::with_delimiter(row.trim_end(), delimiter);
     let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
     !row.trim_end().contains('\n')
         || row.matches('"').count().is_multiple_of(2)
@@ -113,15 +141,15 @@ impl<'a> CsvFile<'a> {
     /// # Errors
     /// If the file is empty.
     pub fn new(name: &'a str, text: &'a str) -> Result<CsvFile<'a>, Diagnostic> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let mut file = CsvFile::of_chunk(name, Chunk { text, line: 1, is_last: true });
+        let mut file = CsvFile::of_chunk(name, Chunk { text, line: 1, is_last: true }, b',');
         file.read_header().map(|_| file)
     }
 
-    fn of_chunk(name: &'a str, chunk: Chunk<'a>) -> CsvFile<'a> {
+    fn of_chunk(name: &'a str, chunk: Chunk<'a>, delimiter: u8) -> CsvFile<'a> {
         CsvFile {
             name,
             chunk,
+            delimiter,
             header: CsvRow::default(),
             rest: chunk.text,
             next_line: chunk.line,
@@ -131,6 +159,12 @@ impl<'a> CsvFile<'a> {
 
     /// Returns false if the header ends in a later chunk.
     fn read_header(&mut self) -> Result<bool, Diagnostic> {
+        let line = self.rest.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+        let expected = if has_ending(self.name, &[".tsv"]) { b'\t' } else { self.delimiter };
+        // A header of one name has no delimiter, so the last candidate wins.
+        let candidates = [b';', b'\t', b',', self.delimiter, expected].into_iter();
+        let count = |delimiter: &u8| CsvFields::with_delimiter(line, *delimiter).count();
+        self.delimiter = candidates.max_by_key(count).unwrap_or(expected);
         let header = self.find(|row| !row.text.trim().is_empty());
         if header.is_none() && self.chunk.is_last {
             let problem = Diagnostic::new("", format!("`{}` is empty", self.name));
@@ -146,29 +180,33 @@ impl<'a> CsvFile<'a> {
     }
 
     /// Appends the next rows as they are written, until there are `limit` records, or a row is
-    /// empty, has a quote or has another width. `block` has the text of the chunk.
+    /// empty, has a quote, has another width or is the `header`. `block` has the text of the chunk.
     #[inline(never)]
     fn take_plain_rows(
         &mut self,
         block: &Arc<String>,
         width: Option<usize>,
+        header: &str,
         limit: usize,
-        records: &mut Vec<Record>,
+        Batch { records, lines, .. }: &mut Batch,
     ) {
-        let (before, mut start) = (records.len(), block.len() - self.rest.len());
+        let before = records.len();
+        let mut start = block.len() - self.rest.len();
         let bytes = block.as_bytes();
         while records.len() < limit
-            && let Some((length, commas)) = measure_line(&bytes[start..])
+            && let Some((length, commas)) = measure_line(&bytes[start..], self.delimiter)
             && length > 1
             && width.is_none_or(|width| commas + 1 == width)
+            && let end = start + length - usize::from(bytes[start + length - 1] == b'\r')
+            && bytes[start..end] != *header.as_bytes()
         {
-            let end = start + length - usize::from(bytes[start + length - 1] == b'\r');
             let record = || Record::new(Instant::ZERO, RecordText::part_of(block, start..end));
             // Unlike `push`, this builds the record in its place.
             records.extend(std::iter::once_with(record));
             start += length + 1;
         }
         self.rest = &self.chunk.text[start..];
+        lines.extend(self.next_line..self.next_line + records.len() - before);
         self.next_line += records.len() - before;
     }
 
@@ -176,7 +214,12 @@ impl<'a> CsvFile<'a> {
     fn quoted_row(&mut self) -> Option<&'a str> {
         // Only the length counts, so the two buffers are overwritten and never read.
         let (mut values, mut ends, mut length) = ([0; 256], [0; 16], 0);
-        let build = || ReaderBuilder::new().terminator(Terminator::Any(b'\n')).build();
+        let build = || {
+            ReaderBuilder::new()
+                .delimiter(self.delimiter)
+                .terminator(Terminator::Any(b'\n'))
+                .build()
+        };
         let reader = self.reader.get_or_insert_with(build);
         reader.reset();
         loop {
@@ -209,10 +252,7 @@ impl<'a> CsvFile<'a> {
     /// If it has another number, or a quote is not closed.
     pub fn check_width(&self, row: CsvRow<'a>, width: usize) -> Result<(), Diagnostic> {
         self.check_quotes(row)?;
-        let actual = match row.has_quote {
-            true => row.raw_fields().count(),
-            false => 1 + memchr::memchr_iter(b',', row.text.as_bytes()).count(),
-        };
+        let actual = row.raw_fields().count();
         if actual == width {
             return Ok(());
         }
@@ -221,9 +261,10 @@ impl<'a> CsvFile<'a> {
                      {width}",
             row.line
         );
-        let help = match actual < width {
-            true => "separate all values by commas, also the empty ones",
-            false => "put a value that contains a comma between double quotes",
+        let help = if actual < width {
+            "write a value for each column of the header, also the empty ones"
+        } else {
+            "put a value that contains the delimiter between double quotes"
         };
         Err(self.error_at(row, actual.min(width), message).help(help))
     }
@@ -237,70 +278,47 @@ impl<'a> CsvFile<'a> {
         Err(problem.help("end the value with a quote, and write a quote within it as \"\""))
     }
 
-    /// Returns the position of each of `columns` in the rows, or `None` if the header names them
-    /// differently, so that they are matched by position.
-    fn find_columns(&self, columns: &[String]) -> Result<Option<Vec<usize>>, Diagnostic> {
+    /// Returns the position of a column. `columns` are all that are wanted: their exact names take
+    /// precedence over one in another case.
+    fn find_column(&self, column: &str, columns: &[String]) -> Result<Option<usize>, Diagnostic> {
         let names = self.header.values();
-        let position = |column: &String| {
-            let exact = names.iter().position(|name| name == column);
-            let is_free = |name: &String| !columns.contains(name);
-            exact.or_else(|| {
-                names.iter().position(|name| name.eq_ignore_ascii_case(column) && is_free(name))
-            })
+        let has_exact = names.iter().any(|name| name == column);
+        let is_match = |name: &String| {
+            name == column
+                || !has_exact && name.eq_ignore_ascii_case(column) && !columns.contains(name)
         };
-        let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
-        let help = format!("begin the file with a header that has the names {}", columns.join(","));
-        let error = |field, message| Err(self.error_at(self.header, field, message).help(&help));
-        for index in positions.iter().flatten() {
-            if let Some(again) =
-                (index + 1..names.len()).find(|other| names[*other] == names[*index])
-            {
-                return error(
-                    again,
-                    format!("the header has the column `{}` twice", names[*index]),
-                );
-            }
-        }
-        let Some(missing) = positions.iter().position(Option::is_none) else {
-            return Ok(Some(positions.into_iter().flatten().collect()));
-        };
-        // A column is missing. Report a missing header or a wrong separator if that is the likely
-        // cause, and otherwise decide whether the columns can be matched by position.
-        let matches_none = positions.iter().all(Option::is_none);
+        let mut positions = (0..names.len()).filter(|at| is_match(&names[*at]));
+        let first = positions.next();
+        let Some(again) = positions.next() else { return Ok(first) };
+        let message = format!("the header has the column `{column}` twice");
+        Err(self.error_at(self.header, again, message).help("rename or remove one"))
+    }
+
+    /// Refuses a first line that is evidently a row.
+    fn check_header(&self, help: &str) -> Result<(), Diagnostic> {
         let is_value = |name: &String| {
             name.starts_with(|first: char| first.is_ascii_digit() || first == '-')
                 && !name.contains(char::is_alphabetic)
         };
-        if let Some(index) = names.iter().position(is_value)
-            && matches_none
-        {
-            return error(
-                index,
-                format!("the header has the value `{}` instead of a column name", names[index]),
-            );
+        let names = self.header.values();
+        let Some(at) = names.iter().position(is_value) else { return Ok(()) };
+        let message = format!("the header has the value `{}` instead of a column name", names[at]);
+        Err(self.error_at(self.header, at, message).help(help))
+    }
+
+    /// Returns the position of each of `columns` in the rows.
+    fn find_columns(&self, columns: &[String]) -> Result<Vec<usize>, Diagnostic> {
+        let help = format!("begin the file with a header that has the names {}", columns.join(","));
+        let mut positions = Vec::new();
+        for column in columns {
+            let Some(position) = self.find_column(column, columns)? else {
+                self.check_header(&help)?;
+                let message = format!("there is no column `{column}`");
+                return Err(self.error_at(self.header, usize::MAX, message).help(help));
+            };
+            positions.push(position);
         }
-        if names.iter().any(|name| name.contains([';', '\t', '\r'])) {
-            let problem =
-                self.error_at(self.header, 0, "this header is not comma-separated".into());
-            return Err(problem.help("export the file with commas, and LF or CRLF line endings"));
-        }
-        // A header of one word, such as `record`, names no columns.
-        let is_word =
-            |name: &String| name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
-        let is_anonymous = matches_none && matches!(&names[..], [only] if is_word(only));
-        let is_unrelated = |(name, column): &(&String, &String)| {
-            let (name, column) = (name.to_lowercase(), column.to_lowercase());
-            !name.contains(&column) && !column.contains(&name)
-        };
-        // One unrelated name among related ones cannot be a swap of two columns.
-        let unrelated = names.iter().zip(columns).filter(is_unrelated).count();
-        let is_renamed = names.len() == columns.len()
-            && unrelated <= usize::from(!matches_none)
-            && !names.iter().any(String::is_empty);
-        if is_anonymous || is_renamed {
-            return Ok(None);
-        }
-        error(names.len(), format!("there is no column `{}`", columns[missing]))
+        Ok(positions)
     }
 
     /// Returns the positions of the columns that hold the key, the timestamp and the headers of a
@@ -309,11 +327,10 @@ impl<'a> CsvFile<'a> {
         &self,
         named: RecordFields<'n>,
     ) -> Result<BTreeMap<&'n str, usize>, Diagnostic> {
-        let (names, mut positions) = (self.header.values(), BTreeMap::new());
+        let mut positions = BTreeMap::new();
         for (setting, column) in named.names() {
-            let exact = names.iter().position(|name| name.as_str() == column);
-            let any_case = || names.iter().position(|name| name.eq_ignore_ascii_case(column));
-            let Some(index) = exact.or_else(any_case) else {
+            let Some(index) = self.find_column(column, &[])? else {
+                let names = self.header.values();
                 let message = format!("there is no column `{column}`, which `csv.{setting}` names");
                 let help = suggest(column, names.iter().map(String::as_str), "columns");
                 return Err(self.error_at(self.header, names.len(), message).help(help));
@@ -323,23 +340,20 @@ impl<'a> CsvFile<'a> {
         Ok(positions)
     }
 
-    /// Finds the columns that `layout` and `named` ask for.
-    fn columns<'n>(
-        &self,
-        layout: Option<&RecordLayout>,
-        named: RecordFields<'n>,
-    ) -> Result<CsvColumns<'n>, Diagnostic> {
-        let positions = self.find_named(named)?;
-        let (order, width) = match layout {
+    /// Finds the columns that a parser asks for.
+    fn columns<'n>(&self, parser: &CsvParser<'n>) -> Result<CsvColumns<'n>, Diagnostic> {
+        let positions = self.find_named(parser.named)?;
+        let names = self.header.raw_fields().count();
+        let (order, width) = match &parser.layout {
             Some(RecordLayout::Columns(columns) | RecordLayout::UncheckedColumns(columns)) => {
-                match self.find_columns(columns)? {
-                    Some(order) => (Some(order), self.header.raw_fields().count()),
-                    None => (None, columns.len()),
+                if self.header.text == NO_NAMES {
+                    (Some(Vec::from_iter(0..columns.len())), columns.len())
+                } else {
+                    (Some(self.find_columns(columns)?), names)
                 }
             }
             Some(RecordLayout::Tables(tables))
-                if self.header.raw_fields().count() > 1
-                    && self.check_table(self.header, tables).is_ok() =>
+                if names > 1 && self.check_table(self.header, tables).is_ok() =>
             {
                 let problem = self.error_at(
                     self.header,
@@ -348,17 +362,24 @@ impl<'a> CsvFile<'a> {
                 );
                 return Err(problem.help("begin the file with a header, such as the line `record`"));
             }
-            Some(RecordLayout::Tables(_)) | None => (None, 0),
+            Some(RecordLayout::Tables(_)) | None => {
+                self.check_header("begin the file with a header, such as the line `record`")?;
+                (None, 0)
+            }
         };
-        // Rows that already have the wanted order are not rewritten.
-        let order = order.filter(|order| !order.iter().copied().eq(0..width));
-        Ok(CsvColumns { positions, order, width })
+        // Rows that already have the wanted form are not rewritten.
+        let order = order.filter(|order| {
+            self.delimiter != parser.delimiter || !order.iter().copied().eq(0..width)
+        });
+        // In a single column, a value can be equal to the name.
+        let header = if names > 1 { self.header.text.into() } else { "\n".into() };
+        Ok(CsvColumns { positions, order, width, delimiter: self.delimiter, header })
     }
 
     /// Checks that the first field of a row names one of the tables that share the file.
     fn check_table(&self, row: CsvRow<'a>, tables: &[String]) -> Result<(), Diagnostic> {
         self.check_quotes(row)?;
-        let name = CsvFields::new(row.text).next().flatten().unwrap_or_default();
+        let name = row.fields().next().flatten().unwrap_or_default();
         if tables.iter().any(|table| *table == name) {
             return Ok(());
         }
@@ -376,6 +397,9 @@ pub(crate) struct CsvColumns<'a> {
     /// Position of each column of the layout, unless rows stay as they are.
     order: Option<Vec<usize>>,
     width: usize,
+    delimiter: u8,
+    /// The text that no row may have.
+    header: String,
 }
 
 /// Turns rows into records with the fields that `layout` asks for. Without a layout, each row is a
@@ -383,6 +407,8 @@ pub(crate) struct CsvColumns<'a> {
 pub(crate) struct CsvParser<'a> {
     pub(crate) name: &'a str,
     pub(crate) layout: Option<RecordLayout>,
+    /// The delimiter of the fields in a record that has the layout.
+    pub(crate) delimiter: u8,
     pub(crate) named: RecordFields<'a>,
     /// `None` before the header.
     pub(crate) columns: Option<CsvColumns<'a>>,
@@ -394,16 +420,19 @@ impl RecordParser for CsvParser<'_> {
         &mut self,
         chunk: Chunk<'_>,
         limit: usize,
-        records: &mut Vec<Record>,
+        batch: &mut Batch,
     ) -> Result<usize, Diagnostic> {
-        let (mut file, layout, named) =
-            (CsvFile::of_chunk(self.name, chunk), self.layout.as_ref(), self.named);
+        let delimiter = self.columns.as_ref().map_or(self.delimiter, |columns| columns.delimiter);
+        let mut file = CsvFile::of_chunk(self.name, chunk, delimiter);
         if self.columns.is_none() && file.read_header()? {
-            self.columns = Some(file.columns(layout, named)?);
+            self.columns = Some(file.columns(self)?);
         }
-        let Some(CsvColumns { ref positions, ref order, width }) = self.columns else {
+        let Some(CsvColumns { ref positions, ref order, width, ref header, .. }) = self.columns
+        else {
             return Ok(0);
         };
+        let layout = self.layout.as_ref();
+        let named = self.named;
         let block = Arc::new(chunk.text.to_string());
         let is_unchanged = order.is_none()
             && positions.is_empty()
@@ -411,10 +440,17 @@ impl RecordParser for CsvParser<'_> {
         loop {
             // Fast path. It stops at the first row that needs the general code below.
             if is_unchanged {
-                file.take_plain_rows(&block, layout.map(|_| width), limit, records);
+                file.take_plain_rows(&block, layout.map(|_| width), header, limit, batch);
             }
             let start = block.len() - file.rest.len();
-            let Some(row) = (records.len() < limit).then(|| file.next()).flatten() else { break };
+            if batch.records.len() == limit {
+                break;
+            }
+            let Some(row) = file.next() else { break };
+            if row.text == header {
+                let problem = file.error_at(row, 0, "this line repeats the header".into());
+                return Err(problem.help("remove it"));
+            }
             // An empty line is a null if there is one column. Otherwise it is skipped, unless the
             // spout handles malformed rows itself and more rows follow.
             let is_checked =
@@ -432,18 +468,18 @@ impl RecordParser for CsvParser<'_> {
             }
             let mut record = RecordText::part_of(&block, start..start + row.text.len());
             if let Some(order) = order
-                && let fields = row.raw_fields().collect::<Vec<_>>()
-                && fields.len() == width
+                && let Some(text) = row.select(order, width, self.delimiter.into())
             {
-                record = order.iter().map(|at| fields[*at]).collect::<Vec<_>>().join(",").into();
+                record = text.into();
             }
             let value_of = |name: &str| -> Option<String> {
-                CsvFields::new(row.text).nth(positions[name]).flatten().map(Cow::into_owned)
+                row.fields().nth(positions[name]).flatten().map(Cow::into_owned)
             };
-            records.push(named.record(record, &value_of).map_err(|message| {
+            let record = named.record(record, &value_of).map_err(|message| {
                 let column = named.timestamp.map_or(0, |name| positions[name]);
                 file.error_at(row, column, message).help(TIMESTAMP_HELP)
-            })?);
+            })?;
+            batch.push(record, row.line);
         }
         Ok(chunk.text.len() - file.rest.len())
     }

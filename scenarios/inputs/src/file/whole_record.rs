@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::Value;
 use serde_json::value::RawValue;
 use stormglass_api::component::Record;
 use stormglass_sim::time::Instant;
@@ -77,8 +78,8 @@ pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
     }
     let text = |name: &str| text_of(fields.get(name)?.get());
     let mut record = WholeRecord {
-        value: text("value").map(decode).transpose()?,
-        key: text("key").map(decode).transpose()?,
+        value: decode(fields["value"])?,
+        key: fields.get("key").map_or(Ok(None), |key| decode(key))?,
         timestamp: text("timestamp").map(|time| parse_timestamp("timestamp", &time)).transpose()?,
         partition: text("partition").map(|text| partition(&text)).transpose()?,
         ..WholeRecord::default()
@@ -87,19 +88,42 @@ pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
         let headers: Object<'_> = serde_json::from_str(&headers)
             .map_err(|_| format!("`headers` must be an object, not `{headers}`"))?;
         for (name, value) in headers {
-            let value = text_of(value.get()).ok_or_else(|| format!("header `{name}` is null"))?;
-            record.headers.push((name, decode(value)?));
+            let value = decode(value)?.ok_or_else(|| format!("header `{name}` is null"))?;
+            record.headers.push((name, value));
         }
     }
     Ok(record)
 }
 
-/// Returns the bytes of a text, which is decoded if it has the prefix `base64:`.
-fn decode(text: String) -> Result<Vec<u8>, String> {
-    match text.strip_prefix("base64:") {
-        Some(code) => {
-            BASE64_STANDARD.decode(code).map_err(|_| format!("`{code}` is not valid Base64"))
-        }
-        None => Ok(text.into_bytes()),
+/// Returns the bytes of a key, a value or a header, or `None` for null.
+fn decode(json: &RawValue) -> Result<Option<Vec<u8>>, String> {
+    if let Some(bytes) = serialized(&serde_json::from_str(json.get()).unwrap_or_default())? {
+        return Ok(Some(bytes));
     }
+    let Some(text) = text_of(json.get()) else { return Ok(None) };
+    let Some(code) = text.strip_prefix("base64:") else { return Ok(Some(text.into_bytes())) };
+    BASE64_STANDARD.decode(code).map(Some).map_err(|_| format!("`{code}` is not valid Base64"))
+}
+
+/// Returns the bytes that Kafka's serializers write for `{"$long": 1}`, `$int` or `$double`, or
+/// those of `$hex`. Returns `None` for any other value.
+///
+/// # Errors
+/// If the value does not fit the type that it names.
+pub fn serialized(value: &Value) -> Result<Option<Vec<u8>>, String> {
+    let fields = value.as_object().filter(|fields| fields.len() == 1);
+    let Some((kind, inner)) = fields.and_then(|fields| fields.iter().next()) else {
+        return Ok(None);
+    };
+    let bytes = match kind.as_str() {
+        "$long" => inner.as_i64().map(|n| n.to_be_bytes().into()),
+        "$int" => inner.as_i64().and_then(|n| Some(i32::try_from(n).ok()?.to_be_bytes().into())),
+        "$double" => inner.as_f64().map(|n| n.to_be_bytes().into()),
+        "$hex" => inner.as_str().and_then(|digits| {
+            let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+            (0..digits.len()).step_by(2).map(byte).collect()
+        }),
+        _ => return Ok(None),
+    };
+    bytes.map(Some).ok_or(format!("the value in {value} does not fit its type"))
 }

@@ -1,45 +1,57 @@
-//! Sample files other than plain CSV or JSON lines: topic dumps, Avro, Parquet and Protobuf. The
-//! format is detected from the content.
+//! The reader of samples, for every kind of job: CSV, lines of text or JSON, topic dumps, Avro,
+//! Parquet and Protobuf. This module decides the format of a file.
 //!
-//! `dump` parses the output of Kafka's command-line tools, and `reader` turns those lines and
-//! decoded rows into records. `json` writes a decoded row as JSON for its table's columns, and
-//! `options` reads the table's format options.
+//! `reader` turns a file of any format into records. For it, `dump` parses the output of Kafka's
+//! command-line tools, `csv` converts rows for their table, `json` writes a decoded row as JSON for
+//! its table's columns, and `options` reads the table's format options.
 
 use stormglass_api::component::Record;
 use stormglass_format::SampleSize;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_sql_plan::{TableDescription, is_hidden};
+use stormglass_text::LineDecoder;
 
 use self::dump::DumpFormat;
-use self::options::{declares, option};
+use self::options::{declares, has_json, option};
+use self::reader::SampleReader;
+use super::tables::PLAIN_ROWS;
 use crate::decoding::{
     Decoders, MAX_SAMPLE_BYTES, MessageDecoder, MessageType, SampleValue, take_varint, too_large,
 };
-use crate::file::{ByteLines, InputFile, Loader};
+use crate::file::fields::RecordFields;
+use crate::file::{Batch, ByteLines, InputFile, LineFormat, Loader, has_ending, is_csv};
 
-mod dump;
+mod csv;
+pub(crate) mod dump;
 mod json;
 mod options;
 pub(super) mod reader;
-
-/// A record, and its partition if the sample names one.
-type PlacedRecord = (Record, Option<u16>);
 
 const CORRUPT_HELP: &str = "if the file is truncated or corrupt, export it again; if too large, \
                             export less, or JSON lines";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum BinaryFormat {
+/// A format that needs a decoder.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BinaryFormat {
+    /// An Avro container file.
     Avro,
+    /// A Parquet file.
     Parquet,
     /// Length-delimited Protobuf messages.
     Protobuf,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum SampleFormat {
+/// The format of a sample.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SampleFormat {
+    /// CSV or TSV with a header.
+    Csv,
+    /// Values, as text or JSON.
+    Lines(LineFormat),
+    /// Whole records, one in each line.
     Dump(DumpFormat),
+    /// Rows with a schema.
     Binary(BinaryFormat),
 }
 
@@ -47,6 +59,8 @@ pub(crate) enum SampleFormat {
 #[derive(Clone, Copy)]
 pub(crate) struct Sample<'a> {
     pub(super) name: &'a str,
+    /// Whether the file is CSV, unless its content proves another format.
+    pub(super) is_csv: bool,
     pub(super) table: Option<&'a TableDescription>,
     pub(super) loader: &'a Loader<'a>,
 }
@@ -57,19 +71,20 @@ impl Sample<'_> {
     }
 
     fn error_in_line(self, number: usize, line: &[u8], message: String, help: &str) -> Diagnostic {
-        let text = String::from_utf8_lossy(line);
+        let text = stormglass_text::preview(line);
         let place = SourceLocation::from_range(&text, 0..text.len());
         self.error(message, help).at(SourceLocation { line: number, ..place })
     }
 
-    /// Detects the format. Returns `None` for a folder, for CSV, and for plain JSON lines.
-    pub(super) fn format(self, file: &mut InputFile) -> Result<Option<SampleFormat>, Diagnostic> {
-        if file.entries.is_some() {
-            return Ok(None);
-        }
-        let head = file.peek().map_err(|why| Diagnostic::new(self.name, why))?;
-        let is_binary = head.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace());
-        let ends = |ending| self.name.ends_with(ending);
+    /// Detects the format.
+    pub(super) fn format(self, file: &mut InputFile) -> Result<SampleFormat, Diagnostic> {
+        let unreadable = |why| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
+        let head = file.peek().map_err(unreadable)?;
+        let mut lines = Vec::new();
+        // The head can end within a character. The reader of the format finds the real errors.
+        _ = LineDecoder::default().push(&head, true, &mut lines);
+        let is_binary = lines.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace());
+        let ends = |ending| has_ending(self.name, &[ending]);
         let refuse = |kind, help| Err(self.error(format!("this seems to be {kind}"), help));
         let format = match head[..] {
             [b'O', b'b', b'j', 1, ..] => BinaryFormat::Avro,
@@ -78,20 +93,36 @@ impl Sample<'_> {
                 return refuse("a compressed file", "decompress it");
             }
             [b'O', b'R', b'C', ..] if is_binary => return refuse("ORC", "convert it to Parquet"),
-            _ if let Some(dump) = DumpFormat::recognise(self.name, &head, self.table) => {
-                return Ok(Some(SampleFormat::Dump(dump)));
+            _ if let Some(dump) = DumpFormat::recognise(self, &lines) => {
+                return Ok(SampleFormat::Dump(dump));
             }
             // A file that is truncated within its magic bytes must not be mistaken for an empty
             // table.
-            _ if ends(".avro") && !head.starts_with(b"{") => BinaryFormat::Avro,
-            _ if ends(".parquet") && !head.starts_with(b"{") => BinaryFormat::Parquet,
+            _ if ends(".avro") && !lines.starts_with(b"{") => BinaryFormat::Avro,
+            _ if ends(".parquet") && !lines.starts_with(b"{") => BinaryFormat::Parquet,
             _ if ends(".pb") || ends(".binpb") => BinaryFormat::Protobuf,
-            _ if !is_binary => return Ok(None),
+            _ if !is_binary => return Ok(self.text_format(&lines)),
             _ if declares(self.table, "value", "protobuf") => BinaryFormat::Protobuf,
             _ if (self.loader)(&self.descriptor_file()).is_ok() => BinaryFormat::Protobuf,
-            _ => return Ok(None),
+            _ => return Ok(self.text_format(&lines)),
         };
-        Ok(Some(SampleFormat::Binary(format)))
+        Ok(SampleFormat::Binary(format))
+    }
+
+    /// Returns the format of a text file that is no dump. Without a table, the name says whether it
+    /// is JSON.
+    fn text_format(self, head: &[u8]) -> SampleFormat {
+        let is_json = match self.table {
+            Some(table) => has_json(table) || has_ending(self.name, &[PLAIN_ROWS]),
+            None => has_ending(self.name, &[".json", ".jsonl", ".ndjson"]),
+        };
+        if self.is_csv {
+            SampleFormat::Csv
+        } else if is_json {
+            SampleFormat::Lines(LineFormat::of_json(self.name, head))
+        } else {
+            SampleFormat::Lines(LineFormat::Text)
+        }
     }
 
     /// Returns the name of the Protobuf descriptor set, which lies beside the sample.
@@ -136,7 +167,7 @@ impl Sample<'_> {
         let mut consume = |row| {
             count += 1;
             match take(row) {
-                Ok(bytes) => size += bytes + size_of::<PlacedRecord>(),
+                Ok(bytes) => size += bytes + size_of::<(Record, usize)>(),
                 Err(why) => error = Some(self.error(format!("row {count}: {why}"), COLUMNS_HELP)),
             }
             if size > MAX_SAMPLE_BYTES {
@@ -173,7 +204,7 @@ impl Sample<'_> {
 
     /// Returns a file in the folder of a table as text: a binary one as JSON lines.
     pub(super) fn text(self, mut file: InputFile) -> Result<String, Diagnostic> {
-        let Some(SampleFormat::Binary(format)) = self.format(&mut file)? else {
+        let SampleFormat::Binary(format) = self.format(&mut file)? else {
             return file.into_text(self.name).map_err(|why| Diagnostic::new("", why));
         };
         let (writer, mut text) = (json::JsonWriter::new(self.table, "value"), String::new());
@@ -197,40 +228,55 @@ impl Sample<'_> {
                 Sample { name: &format!("{}/{entry}", self.name), ..self }.measure(size)
             });
         }
-        let dump = match self.format(&mut file).ok()? {
-            Some(SampleFormat::Dump(dump)) => Some(dump),
-            _ if self.table.is_some() => {
-                size.records += 1;
-                return Some(());
-            }
-            Some(SampleFormat::Binary(format)) => {
-                let writer = json::JsonWriter::new(self.table, "value");
-                let mut count = |row| {
+        match self.format(&mut file).ok()? {
+            SampleFormat::Dump(dump) => {
+                let mut lines = ByteLines::new(file.reader);
+                while let Some(line) = lines.next_line().ok()? {
+                    let Some(parsed) = dump.parse(line, size.records == 0).ok()? else { continue };
+                    let partition = parsed.partition_in(self.table).ok()?;
+                    size.partitions = size.partitions.max(partition.map(|number| number + 1));
                     size.records += 1;
-                    Ok(writer.record(&row)?.len())
-                };
-                return self.decode(format, file, usize::MAX, &mut count).ok();
+                }
             }
-            None => None,
-        };
-        let mut lines = ByteLines::new(file.reader);
-        while let Some(line) = lines.next_line().ok()? {
-            if let Some(dump) = dump {
-                let Some(parsed) = dump.parse(line).ok()? else { continue };
-                let partition = parsed.partition_in(self.table).ok()?;
-                size.partitions = size.partitions.max(partition.map(|number| number + 1));
+            _ if self.table.is_some() => size.records += 1,
+            format => {
+                for batch in SampleReader::new(self).batches(format, file, usize::MAX).ok()? {
+                    size.records += batch.ok()?.records.len() as u64;
+                }
             }
-            size.records += 1;
         }
         Some(())
     }
+}
+
+/// Reads a sample for an application, which has no table. `key` names the key column of a CSV file.
+/// With `is_for_avro`, the rows of a CSV file become JSON objects, and bytes in the rows of a binary
+/// file are in Avro's JSON encoding.
+///
+/// # Errors
+/// If the file cannot be read, or is ambiguous.
+pub fn read_sample(
+    name: &str,
+    key: Option<&str>,
+    is_for_avro: bool,
+    loader: &Loader<'_>,
+) -> Result<(SampleFormat, Vec<Batch>), Diagnostic> {
+    let sample = Sample { name, is_csv: is_csv(name), table: None, loader };
+    let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
+    let format = sample.format(&mut file)?;
+    let mut reader = SampleReader { is_for_avro, ..SampleReader::new(sample) };
+    if format == SampleFormat::Csv {
+        reader.named = RecordFields { key, ..reader.named };
+    }
+    Ok((format, reader.batches(format, file, usize::MAX)?.collect::<Result<_, _>>()?))
 }
 
 /// Measures a file, or the visible files below a folder. The first error counts as the last record;
 /// it is reported when the input is built.
 pub fn measure(name: &str, table: Option<&TableDescription>, loader: &Loader<'_>) -> SampleSize {
     let mut size = SampleSize::default();
-    let has_error = Sample { name, table, loader }.measure(&mut size).is_none();
+    let has_error =
+        Sample { name, is_csv: is_csv(name), table, loader }.measure(&mut size).is_none();
     size.records += u64::from(has_error);
     size
 }

@@ -1,29 +1,23 @@
 //! Records for the tables of a script: generated ones, and those from files.
 
-use std::collections::BTreeMap;
-
-use stormglass_api::component::csv::{CsvFields, RecordLayout};
 use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSettings, ScenarioScript};
 use stormglass_generated_rows::generate_topic;
 use stormglass_generated_rows::user_data::UserData;
 use stormglass_sim::time::Instant;
-use stormglass_sql_plan::{
-    ColumnOrigin, SCRIPT_EPOCH, TableConnector, TableDescription, is_hidden,
-};
+use stormglass_sql_plan::{SCRIPT_EPOCH, TableCodec, TableConnector, TableDescription, is_hidden};
 
 use super::irregularities::Arrivals;
 use super::sample::Sample;
-use crate::file::csv::CsvParser;
-use crate::file::{Chunk, Loader, RecordParser};
+use crate::file::{Loader, has_ending};
 
 /// Ending of a file whose lines are rows in JSON, whatever the format of their table.
-const PLAIN_ROWS: &str = ".rows.jsonl";
+pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
-pub(super) struct TopicTable<'a> {
+pub(crate) struct TopicTable<'a> {
     pub(super) script: &'a ScenarioScript,
     pub(super) table: &'a TableDescription,
     pub(super) facts: &'a [String],
@@ -59,6 +53,10 @@ impl<'a> TopicTable<'a> {
         Ok(records.collect())
     }
 
+    pub(super) fn codec(self) -> Option<TableCodec<'a>> {
+        self.script.script().codec(&self.table.name)
+    }
+
     pub(super) fn has_files(self) -> bool {
         self.table.connector == TableConnector::Filesystem
     }
@@ -83,8 +81,9 @@ impl<'a> TopicTable<'a> {
                     loader,
                 )?);
             }
-        } else if let Some(codec) = self.script.script().codec(&self.table.name) {
-            let text = Sample { name: &name, table: Some(self.table), loader }.text(file)?;
+        } else if let Some(codec) = self.codec() {
+            let text = Sample { name: &name, is_csv: false, table: Some(self.table), loader }
+                .text(file)?;
             records = codec.0.file_records(path.trim_start_matches('/'), &text);
             for (number, record) in (1..).zip(&records) {
                 let checked = readers.iter().try_for_each(|spout| spout.check_record(record));
@@ -99,10 +98,10 @@ impl<'a> TopicTable<'a> {
     /// already has a key or a timestamp, that takes precedence.
     pub(super) fn line_reader(
         self,
-        file: Option<&str>,
+        file: &str,
     ) -> impl Fn(Record) -> Result<Record, String> + use<'a> {
-        let has_plain_rows = file.is_some_and(|file| file.ends_with(PLAIN_ROWS));
-        let codec = self.script.script().codec(&self.table.name);
+        let has_plain_rows = has_ending(file, &[PLAIN_ROWS]);
+        let codec = self.codec();
         move |line| {
             let Some(codec) = codec else { return Ok(line) };
             let mut record = match line.key() {
@@ -120,59 +119,6 @@ impl<'a> TopicTable<'a> {
             Ok(headers.fold(record, |record, (name, value)| record.with_header(name, value)))
         }
     }
-
-    /// Returns the physical columns, and the metadata columns in the header of a CSV file, if the
-    /// table needs the file's rows as JSON objects.
-    fn json_columns(self, file: &str) -> Option<Vec<String>> {
-        let header = file.lines().next().unwrap_or_default();
-        let TableDescription { columns, format, key_format, .. } = self.table;
-        let is_json =
-            key_format.is_some() || format.as_ref().is_some_and(|format| format.name == "json");
-        let given = columns.iter().filter(|column| match column.origin {
-            ColumnOrigin::Metadata { .. } => {
-                CsvFields::new(header).flatten().any(|name| *name == *column.name)
-            }
-            _ => column.origin == ColumnOrigin::Physical,
-        });
-        is_json.then(|| given.map(|column| column.name.clone()).collect())
-    }
-}
-
-/// Parses a CSV file, and turns its rows into JSON objects if the table of a script needs that.
-pub(super) struct TableCsvParser<'a> {
-    pub(super) csv: CsvParser<'a>,
-    pub(super) table: Option<TopicTable<'a>>,
-    pub(super) json_columns: Option<Vec<String>>,
-}
-
-impl RecordParser for TableCsvParser<'_> {
-    fn parse(
-        &mut self,
-        chunk: Chunk<'_>,
-        limit: usize,
-        records: &mut Vec<Record>,
-    ) -> Result<usize, Diagnostic> {
-        // A table may be empty, so its file does not even need a header.
-        if self.table.is_some() && chunk.line == 1 && chunk.is_last && chunk.text.trim().is_empty()
-        {
-            return Ok(chunk.text.len());
-        }
-        if chunk.line == 1
-            && let Some(columns) = self.table.and_then(|table| table.json_columns(chunk.text))
-        {
-            self.csv.layout = Some(RecordLayout::Columns(columns.clone()));
-            self.json_columns = Some(columns);
-        }
-        let used = self.csv.parse(chunk, limit, records)?;
-        if let Some((table, columns)) = self.table.zip(self.json_columns.as_ref()) {
-            let read_line = table.line_reader(None);
-            for row in records {
-                row.text = json_object(columns, &row.text).into();
-                *row = read_line(row.clone()).map_err(|why| Diagnostic::new("", why))?;
-            }
-        }
-        Ok(used)
-    }
 }
 
 /// Gives a record without a timestamp its arrival time, on the script's wall clock.
@@ -181,10 +127,4 @@ pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
         Some(_) => record,
         None => record.with_timestamp((SCRIPT_EPOCH + arrival.since(Instant::ZERO)).as_millis()),
     }
-}
-
-/// Returns a row of comma-separated values as a JSON object. The format converts the strings.
-fn json_object(columns: &[String], row: &str) -> String {
-    let fields: BTreeMap<_, _> = columns.iter().zip(CsvFields::new(row)).collect();
-    serde_json::to_string(&fields).unwrap_or_default()
 }

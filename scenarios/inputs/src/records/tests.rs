@@ -6,6 +6,7 @@ use stormglass_sim::draw::{RandomStream, Rng};
 use stormglass_sim::units::{Between, Rate, Share};
 
 use super::*;
+use crate::file::InputFile;
 
 fn shipped(name: &str) -> Result<InputFile, String> {
     catalog::file(name)?.into_text(name).map(InputFile::from_text)
@@ -119,8 +120,8 @@ fn rows_are_taken_as_they_stand() {
     assert_eq!(texts.collect::<Vec<_>>(), ["a,b", "", "broken"]);
     assert_eq!(with("good", Some(2)).unwrap().len(), 2);
     insta::assert_snapshot!(with("header", None).unwrap_err(), @r#"
-    input.csv.file: `header` has a header but no row
-    help: it needs at least one row
+    input.csv.file: `header` has no records
+    help: it needs at least one
     "#);
     insta::assert_snapshot!(with("empty", None).unwrap_err(), @r#"
     input.csv.file: `empty` is empty

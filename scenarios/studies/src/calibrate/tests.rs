@@ -50,10 +50,7 @@ fn columns_become_settings() {
 fn tables_of_other_programs_are_read() {
     let read = |table: &str| MeasuredFailures::parse(table, "mine.csv", &scenario()).unwrap();
     let plain = read("interval_ms,ckpt_age_ms,caught_up_ms\n1000,500,5000\n");
-    assert_eq!(
-        read("\u{feff}interval_ms,ckpt_age_ms,caught_up_ms\r\n1000,500,5000\r\n,,\r\n"),
-        plain
-    );
+    assert_eq!(read("interval_ms,ckpt_age_ms,caught_up_ms\r\n1000,500,5000\r\n,,\r\n"), plain);
     let of_r = "\"\",\"caught_up_ms\",\"ckpt_age_ms\",\"interval_ms\"\n\"1, a\",5000,500,1e3\n";
     assert_eq!(read(of_r), plain);
 }

@@ -27,7 +27,7 @@ fn run(statements: &str, seconds: &[u32], settings: &[&str]) -> RunOutcome {
         """"#
     );
     let rows = String::from_iter(seconds.iter().map(|at| format!("2026-01-01 00:00:{at:02}\n")));
-    let load = |_: &str| Ok(InputFile::from_text(format!("t\n{rows}")));
+    let load = |_: &str| Ok(InputFile::from_text(format!("record\n{rows}")));
     let scenario = Arc::new(Scenario::parse_with(&text, "job.toml", settings).unwrap());
     let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
     assert_passes(&outcome);

@@ -60,7 +60,7 @@ fn malformed_rows_become_dead_letters_despite_faults() {
 
 #[test]
 fn a_file_of_nothing_but_dead_letters_is_a_run_like_any_other() {
-    let text = "header\n".to_string() + &"no flight at all\n".repeat(2_000);
+    let text = "record\n".to_string() + &"no flight at all\n".repeat(2_000);
     let outcome = run_file(&text).unwrap();
     assert_passes(&outcome);
     assert_eq!(outcome.published["dead-letters"], 2_000);
@@ -77,8 +77,8 @@ fn a_file_without_a_row_is_refused() {
 
 #[test]
 fn a_very_long_row_and_a_single_row_are_accepted() {
-    let long = format!("header\n{}\n", "x".repeat(1 << 20));
-    for text in ["header\nSAN\n", long.as_str()] {
+    let long = format!("record\n{}\n", "x".repeat(1 << 20));
+    for text in ["record\nSAN\n", long.as_str()] {
         let fault_free = Scenario { faults: vec![], ..(*scenario("flight-delays", &[])).clone() };
         let file = |_: &str| Ok::<InputFile, String>(InputFile::from_text(text.to_string()));
         let setup = Setup::new(&Arc::new(fault_free), &Registry::default(), &file, 1).unwrap();

@@ -44,7 +44,6 @@ impl FileContent {
         if is_sql(text) {
             return FileContent::Sql;
         }
-        let text = text.trim_start_matches('\u{feff}');
         let found = PATTERNS.iter().find(|(_, pattern)| regex(pattern).is_match(text));
         found.map_or(FileContent::Unknown, |(content, _)| *content)
     }

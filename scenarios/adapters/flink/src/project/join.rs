@@ -20,7 +20,7 @@ impl JoinedScript {
                 return Err(Diagnostic::new(&file.path, "this seems to be a model of dbt")
                     .help("run `dbt compile`, and name the folder that has dbt_project.yml"));
             }
-            file.text = variables.fill(file.text.trim_start_matches('\u{feff}'));
+            file.text = variables.fill(&file.text);
         }
         let mut script = JoinedScript::default();
         match &files[..] {

@@ -12,17 +12,15 @@ fn read(text: &str, layout: Option<&RecordLayout>) -> String {
 }
 
 fn read_named(text: &str, layout: Option<&RecordLayout>, named: RecordFields<'_>) -> String {
-    let mut parser = CsvParser { name: "in.csv", layout: layout.cloned(), named, columns: None };
-    let mut records = FileRecords::new(
-        "in.csv",
-        InputFile::from_text(text.to_string()).reader,
-        &mut parser,
-        usize::MAX,
-    );
-    let texts = Vec::from_iter(records.by_ref().map(|record| record.text.to_string()));
-    match records.error {
-        None => texts.join("|"),
-        Some(problem) => {
+    let layout = layout.cloned();
+    let parser = CsvParser { name: "in.csv", layout, delimiter: b',', named, columns: None };
+    let reader = InputFile::from_text(text.to_string()).reader;
+    match FileRecords::new("in.csv", reader, parser, usize::MAX).collect::<Result<Vec<_>, _>>() {
+        Ok(batches) => {
+            let records = batches.iter().flat_map(|batch| &batch.records);
+            Vec::from_iter(records.map(|record| record.text.to_string())).join("|")
+        }
+        Err(problem) => {
             let place = problem.location.expect("it points into the file");
             assert!(problem.source == "in.csv" && problem.help.is_some());
             format!("{}:{}: {}", place.line, place.column, problem.message)
@@ -47,8 +45,12 @@ fn columns_are_found_by_name() {
         ("\"\",\"s\",\"k\"\n\"1\",\"a,b\",7", "7,\"a,b\""),
         ("s,extra,k\n\"\",x,1\n\n,y,\"2\"", "1,\"\"|\"2\","),
         ("k,s\n1,5\" disk\n2,b\n", "1,5\" disk|2,b"),
-        // Other names for the same columns.
-        ("k,text\n1,a\n", "1,a"),
+        ("k,s\r1,\"a\rb\"\r", "1,\"a\nb\""),
+        ("k,s\n1,\"a\rb\"\n", "1,\"a\rb\""),
+        // Other delimiters.
+        ("k;s\n1;a,b\n2;\"c;\"\n", "1,\"a,b\"|2,\"c;\""),
+        ("s\tx, y\tk\n5\", a\t\t1\n", "1,\"5\"\", a\""),
+        // No names.
         ("record\n1,a\n", "1,a"),
         // Errors.
         ("k\n1\n", "1:2: there is no column `s`"),
@@ -56,7 +58,9 @@ fn columns_are_found_by_name() {
         ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
         ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
         (",s\n0,a\n", "1:3: there is no column `k`"),
-        ("k;s\n1;a\n", "1:1: this header is not comma-separated"),
+        ("k,text\n1,a\n", "1:7: there is no column `s`"),
+        ("Orders\nk,s\n1,a\n", "1:7: there is no column `k`"),
+        ("k,s\n1,a\nk,s\n2,b\nand more than a block,c\n", "3:1: this line repeats the header"),
         ("k,s,k\n1,a,2\n", "1:5: the header has the column `k` twice"),
         ("1,a\n2,b\n", "1:1: the header has the value `1` instead of a column name"),
         ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has the wrong number of values: 1 instead of 2"),
@@ -77,6 +81,18 @@ fn a_row_can_be_longer_than_the_buffers() {
 #[test]
 fn an_empty_line_is_null_in_a_single_column() {
     assert_eq!(read("k\n1\n\n2\n\n", Some(&RecordLayout::Columns(names(&["k"])))), "1||2|");
+}
+
+#[test]
+fn a_first_row_is_not_taken_for_a_header() {
+    let layout = RecordLayout::Columns(names(&["name"]));
+    assert_eq!(read("alice\nbob\n", Some(&layout)), "1:6: there is no column `name`");
+    assert_eq!(
+        read("a,1\nb,2\n", None),
+        "1:3: the header has the value `1` instead of a column name"
+    );
+    let twice = "1:6: the header has the column `name` twice";
+    assert_eq!(read("Name,NAME\na,b\n", Some(&layout)), twice);
 }
 
 #[test]

@@ -1,14 +1,16 @@
 //! Parses topic dumps with one line per record, from `kcat -J` or Kafka's console consumer.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
+use serde_bytes::ByteBuf;
+use serde_json::Deserializer;
 use stormglass_format::scenario::InputSource;
 use stormglass_sql_plan::{ColumnOrigin, TableDescription};
 
-use super::options::{declares, option};
-use crate::file::jsonl::text_of;
+use super::Sample;
+use super::options::{csv_delimiter, declares};
+use crate::file::has_ending;
 use crate::file::whole_record::{self, WholeRecord};
 
 /// The fields before the headers, in the order of Kafka's `DefaultMessageFormatter`.
@@ -22,62 +24,87 @@ const LABELS: [&str; 7] = [
     "Epoch:",
 ];
 const NO_HEADERS: &[u8] = b"NO_HEADERS";
-/// Beginnings of the lines in which the tools report their progress.
-const STATUS_LINES: [&str; 2] = ["% Reached end of topic ", "Processed a total of "];
+/// Beginnings of the lines that the tools print among the records.
+const NOTICES: [&str; 5] = [
+    "% Reached end of topic ",
+    "% Auto-selecting ",
+    "Processed a total of ",
+    "Option --property is deprecated",
+    "The consumer rebalance protocol (KIP-848)",
+];
+/// Number of lines by which a dump is recognised.
+const EXAMINED_LINES: usize = 20;
 
+/// The tool that has written a dump of a topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum DumpFormat {
+pub enum DumpFormat {
     /// Stormglass's own JSON lines with key, value and metadata (see `whole_record`).
     WholeRecords,
+    /// `kcat -J`.
     Kcat,
+    /// Kafka's console consumer.
     Console(ConsoleLayout),
 }
 
 /// The fields that the console consumer has printed before each value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct ConsoleLayout {
+pub struct ConsoleLayout {
     /// Number of leading fields that begin with one of `LABELS`.
     labels: usize,
     has_headers: bool,
     has_key: bool,
 }
 
+pub(crate) fn is_notice(line: &[u8]) -> bool {
+    !line.starts_with(b"{") && NOTICES.iter().any(|start| line.starts_with(start.as_bytes()))
+}
+
 fn is_record(line: &[u8]) -> bool {
-    !line.trim_ascii().is_empty()
-        && !STATUS_LINES.iter().any(|start| line.starts_with(start.as_bytes()))
+    !line.trim_ascii().is_empty() && !is_notice(line)
+}
+
+/// Whether a line is a sentence or a log message, and so no record of a dump, nor the end of one.
+fn is_prose(line: &[u8]) -> bool {
+    line.first().is_some_and(|first| first.is_ascii_uppercase() || b"[%".contains(first))
+        && line.contains(&b' ')
+        && memchr::memchr2(b'\t', b'"', line).is_none()
 }
 
 impl DumpFormat {
-    /// Detects the dump format from `head`, the first lines of the file `name`.
-    pub(super) fn recognise(
-        name: &str,
-        head: &[u8],
-        table: Option<&TableDescription>,
-    ) -> Option<DumpFormat> {
-        let lines =
-            Vec::from_iter(head.split(|byte| *byte == b'\n').filter(|line| is_record(line)));
-        let text = as_text(lines.first()?);
-        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).unwrap_or_default();
-        // The second line counts too, so that a corrupt first one is not taken for a value.
-        if lines.iter().take(2).any(|line| is_kcat(line)) {
+    /// Detects the dump format from the first lines of a sample. A truncated first line does not
+    /// decide, so that it is refused instead of taken for a value.
+    pub(super) fn recognise(sample: Sample<'_>, head: &[u8]) -> Option<DumpFormat> {
+        let table = sample.table;
+        let lines = head.split(|byte| *byte == b'\n').filter(|line| is_record(line));
+        let lines = Vec::from_iter(lines.skip_while(|line| is_prose(line)).take(EXAMINED_LINES));
+        if lines.iter().any(|line| is_kcat(line)) {
             return Some(DumpFormat::Kcat);
         }
-        if name.ends_with(InputSource::RECORDS_ENDING) {
+        if has_ending(sample.name, &[InputSource::RECORDS_ENDING]) {
             return Some(DumpFormat::WholeRecords);
         }
-        if fields.is_empty() {
-            return ConsoleLayout::recognise(&lines, table).map(DumpFormat::Console);
+        let layout_of = |line: &&[u8]| ConsoleLayout::recognise(line, &lines, sample);
+        let layouts = Vec::from_iter(lines.iter().map(layout_of));
+        let count =
+            |layout: &ConsoleLayout| layouts.iter().filter(|&&l| l == Some(*layout)).count();
+        if let Some(layout) = layouts.iter().flatten().copied().rev().max_by_key(count)
+            && (layouts[0].is_some() || 2 * count(&layout) >= lines.len())
+        {
+            return Some(DumpFormat::Console(layout));
         }
         // By default the Avro console consumer prints only values, but its JSON encoding of unions
         // identifies it.
-        (declares(table, "value", "avro") && lines.iter().any(|line| has_union(line, table)))
-            .then(|| DumpFormat::Console(ConsoleLayout::default()))
+        let mut lines = head.split(|byte| *byte == b'\n');
+        if declares(table, "value", "avro") && lines.any(|line| has_union(line, table)) {
+            return Some(DumpFormat::Console(ConsoleLayout::default()));
+        }
+        None
     }
 
-    /// Returns `None` for a line without a record.
-    pub(super) fn parse(self, line: &[u8]) -> Result<Option<WholeRecord>, String> {
+    /// Returns `None` for a line without a record. Above the first record, that can be any notice.
+    pub(super) fn parse(self, line: &[u8], is_first: bool) -> Result<Option<WholeRecord>, String> {
         let record = match self {
-            _ if !is_record(line) => return Ok(None),
+            _ if !is_record(line) || is_first && is_prose(line) => return Ok(None),
             DumpFormat::WholeRecords => {
                 whole_record::parse(str::from_utf8(line).map_err(|_| "this is not UTF-8 text")?)
             }
@@ -104,9 +131,8 @@ impl DumpFormat {
     }
 }
 
-fn is_kcat(line: &[u8]) -> bool {
-    let text = as_text(line);
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).unwrap_or_default();
+pub(crate) fn is_kcat(line: &[u8]) -> bool {
+    let fields = BTreeMap::from_iter(entries(line).unwrap_or_default());
     let has = |field: &str| fields.contains_key(field);
     ["topic", "partition", "offset", "key", "payload"].into_iter().all(has)
         && (has("tstype") || has("broker"))
@@ -127,22 +153,40 @@ fn has_union(line: &[u8], table: Option<&TableDescription>) -> bool {
             .any(|object| object.len() == 1 && types.iter().any(|name| object.contains_key(*name)))
 }
 
-/// Returns valid UTF-8 unchanged, and otherwise maps each byte to one character, because kcat
-/// copies the bytes of a binary value into its JSON.
-fn as_text(line: &[u8]) -> Cow<'_, str> {
-    str::from_utf8(line).map_or_else(|_| line.iter().copied().map(char::from).collect(), Cow::from)
+/// Splits a JSON object, or an array in which names and values alternate. A value is `None` for
+/// null, the bytes of a string, or else its JSON.
+///
+/// This works on bytes, because kcat copies those of a binary value into its strings.
+fn entries(json: &[u8]) -> Option<Vec<(String, Option<Vec<u8>>)>> {
+    serde_json::from_slice::<IgnoredAny>(json).ok()?;
+    let mut rest = json.trim_ascii();
+    let mut parts = Vec::new();
+    // Each part follows a bracket, a colon or a comma.
+    while let [b'{' | b'[' | b':' | b',', after @ ..] = rest
+        && let mut values = Deserializer::from_slice(after).into_iter::<IgnoredAny>()
+        && let Some(Ok(_)) = values.next()
+    {
+        let (part, after) = after.split_at(values.byte_offset());
+        parts.push(match part.trim_ascii() {
+            b"null" => None,
+            part @ [b'"', ..] => Some(serde_json::from_slice::<ByteBuf>(part).ok()?.into_vec()),
+            part => Some(part.to_vec()),
+        });
+        rest = after.trim_ascii_start();
+    }
+    let mut parts = parts.into_iter();
+    let mut entries = Vec::new();
+    while let Some(name) = parts.next() {
+        entries.push((String::from_utf8(name?).ok()?, parts.next()?));
+    }
+    Some(entries)
 }
 
 fn parse_kcat(line: &[u8]) -> Result<WholeRecord, String> {
-    let json = as_text(line);
-    let fields: BTreeMap<String, &RawValue> =
-        serde_json::from_str(&json).map_err(|_| "this is not a complete line of `kcat -J`")?;
-    let text = |name: &str| text_of(fields.get(name)?.get());
-    // Undo `as_text`, which allocates only if it has mapped each byte to a character.
-    let bytes = |text: String| match json {
-        Cow::Borrowed(_) => text.into_bytes(),
-        Cow::Owned(_) => text.chars().map(|letter| letter as u8).collect(),
-    };
+    let fields = entries(line).ok_or("this is not a complete line of `kcat -J`")?;
+    let fields = BTreeMap::from_iter(fields);
+    let bytes = |name: &str| fields.get(name)?.clone();
+    let text = |name: &str| String::from_utf8(bytes(name)?).ok();
     if let Some(why) = text("payload_error").or_else(|| text("key_error")) {
         return Err(format!("kcat could not decode this record: {why}"));
     }
@@ -151,7 +195,7 @@ fn parse_kcat(line: &[u8]) -> Result<WholeRecord, String> {
     {
         return Err(format!("this line of `kcat -J` has no `{name}`"));
     }
-    let headers = text("headers").map_or(Some(Vec::new()), |json| kcat_headers(&json));
+    let headers = bytes("headers").map_or(Some(Vec::new()), |json| entries(&json));
     let headers = headers.ok_or("`headers` is not a list of names and values")?.into_iter();
     let time = text("ts").filter(|_| text("tstype").as_deref() != Some("unknown"));
     Ok(WholeRecord {
@@ -159,19 +203,10 @@ fn parse_kcat(line: &[u8]) -> Result<WholeRecord, String> {
         partition: text("partition").map(|text| whole_record::partition(&text)).transpose()?,
         offset: text("offset").map(|text| offset(&text)).transpose()?,
         timestamp: time.map_or(Ok(None), |text| timestamp(&text))?,
-        headers: headers.filter_map(|(name, value)| Some((name, bytes(value?)))).collect(),
-        key: text("key").map(bytes),
-        value: text("payload").map(bytes),
+        headers: headers.filter_map(|(name, value)| Some((name, value?))).collect(),
+        key: bytes("key"),
+        value: bytes("payload"),
     })
-}
-
-/// Parses a list in which names and values alternate, or an object.
-fn kcat_headers(json: &str) -> Option<Vec<(String, Option<String>)>> {
-    let Ok(list) = serde_json::from_str::<Vec<Option<String>>>(json) else {
-        let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        return Some(object.into_iter().map(|(name, json)| (name, text_of(json.get()))).collect());
-    };
-    list.chunks(2).map(|pair| Some((pair[0].clone()?, pair.get(1)?.clone()))).collect()
 }
 
 /// Parses a timestamp of Kafka, where -1 stands for none.
@@ -205,7 +240,10 @@ fn console_headers(field: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     if field != NO_HEADERS {
         for part in field.split(|byte| *byte == b',') {
             match memchr::memchr(b':', part).filter(|at| !part[..*at].contains(&b'"')) {
-                Some(at) => headers.push((as_text(&part[..at]).into(), part[at + 1..].to_vec())),
+                Some(at) => {
+                    headers
+                        .push((str::from_utf8(&part[..at]).ok()?.into(), part[at + 1..].to_vec()));
+                }
                 None => headers.last_mut()?.1.extend(b",".iter().chain(part)),
             }
         }
@@ -215,23 +253,27 @@ fn console_headers(field: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
 }
 
 impl ConsoleLayout {
-    /// Infers the layout from the first lines. A line has these tab-separated fields: labelled
-    /// ones, headers, key and value. Returns `None` if the lines do not look like a dump.
-    fn recognise(lines: &[&[u8]], table: Option<&TableDescription>) -> Option<ConsoleLayout> {
-        let fields = Vec::from_iter(lines.first()?.split(is_tab));
-        let has_tabs =
-            matches!(option(table, "value", "csv.field-delimiter"), Some("\t" | "\\t" | "\\u0009"));
+    /// Infers the layout of one of the first `lines`. A line has these tab-separated fields:
+    /// labelled ones, headers, key and value. Returns `None` if it does not look like a dump.
+    fn recognise(line: &[u8], lines: &[&[u8]], sample: Sample<'_>) -> Option<ConsoleLayout> {
+        let table = sample.table;
+        let fields = Vec::from_iter(line.split(is_tab));
+        let has_tabs = csv_delimiter(table) == b'\t';
         let columns = || table.into_iter().flat_map(|table| &table.columns);
         let physical = columns().filter(|column| column.origin == ColumnOrigin::Physical);
         // A tab-separated CSV value takes one field per column.
         let value_fields = if has_tabs { physical.count().max(1) } else { 1 };
         let (before, value) = fields.split_at(fields.len().checked_sub(value_fields)?);
         let labels = before.iter().take_while(|field| labelled(field).is_some()).count();
-        // Without a label, a tab is a separator only before the JSON that a table expects.
-        let format = table.and_then(|table| table.format.as_ref());
-        let is_before_json = format.is_some_and(|format| format.name.ends_with("json"))
+        // Without a label, a tab is a separator only before JSON, and not within it.
+        let is_json = |table: &TableDescription| {
+            table.format.as_ref().is_some_and(|format| format.name.ends_with("json"))
+        };
+        let is_before_json = !sample.is_csv
+            && table.is_none_or(is_json)
             && (value[0].starts_with(b"{") || value[0].trim_ascii() == b"null")
-            && before.first().is_some_and(|field| is_record(field) && !field.starts_with(b"["));
+            && before.first().is_some_and(|field| is_record(field) && !field.starts_with(b"["))
+            && serde_json::from_slice::<IgnoredAny>(line).is_err();
         if labels == 0 && !is_before_json {
             return None;
         }
@@ -259,12 +301,10 @@ impl ConsoleLayout {
         let count = self.labels + usize::from(self.has_headers) + usize::from(self.has_key) + 1;
         let (mut fields, mut record) = (line.splitn(count, is_tab), WholeRecord::default());
         let mut next = || {
-            fields
-                .next()
-                .ok_or_else(|| format!("this line lacks the {count} fields of the first line"))
+            fields.next().ok_or_else(|| format!("this line lacks the {count} fields of the others"))
         };
         for _ in 0..self.labels {
-            match labelled(next()?).ok_or("this line lacks the labels of the first line")? {
+            match labelled(next()?).ok_or("this line lacks the labels of the others")? {
                 ("CreateTime:" | "LogAppendTime:", text) => record.timestamp = timestamp(text)?,
                 ("Offset:", text) => record.offset = Some(offset(text)?),
                 ("Partition:", text) => record.partition = Some(whole_record::partition(text)?),

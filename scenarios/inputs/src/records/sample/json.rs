@@ -2,14 +2,16 @@
 //! column type decides how a value is written: a timestamp is a number for `BIGINT`, and a string
 //! for `TIMESTAMP`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::value::RawValue;
 use stormglass_sql_functions::datetime::{DAY, FOUR_DIGIT_YEARS};
-use stormglass_sql_functions::decimal;
+use stormglass_sql_functions::{cast, decimal};
 use stormglass_sql_plan::{
-    ColumnDescription, ColumnOrigin, SqlType, TableDescription, timestamp_text,
+    ColumnDescription, ColumnOrigin, SqlType, TableDescription, fine_times, timestamp_millis,
+    timestamp_text,
 };
 
 use crate::decoding::SampleValue;
@@ -28,6 +30,8 @@ pub(super) struct JsonWriter<'a> {
     has_iso_times: bool,
     /// Whether values are in Avro's JSON encoding: a union is an object, and bytes are a text.
     pub(super) reads_avro_json: bool,
+    /// Whether bytes are written as in Avro's JSON encoding, instead of Base64.
+    pub(super) writes_avro_bytes: bool,
 }
 
 /// Parses JSON, keeping all digits of its numbers. `depth` is the current nesting level.
@@ -123,6 +127,7 @@ impl<'a> JsonWriter<'a> {
             format: format.map_or("json", |format| format.name),
             has_iso_times: standard == Some("ISO-8601"),
             reads_avro_json: false,
+            writes_avro_bytes: false,
         }
     }
 
@@ -180,6 +185,37 @@ impl<'a> JsonWriter<'a> {
     /// Returns a value without quotes, or `None` for null.
     pub(super) fn plain_text(&self, value: &SampleValue) -> Option<String> {
         text_of(&self.value(value, None).ok()?)
+    }
+
+    /// Returns what the format expects between date and time, and after the time.
+    fn time_style(&self, ty: SqlType) -> (&'static str, &'static str) {
+        let separator = if self.has_iso_times { "T" } else { " " };
+        (separator, if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" })
+    }
+
+    /// Rewrites a truth value or a time in a CSV file, unless the format reads it as it is. Returns
+    /// `None` for a text that the format would silently take as false.
+    pub(super) fn respell(&self, cell: &mut Cow<'_, str>, ty: SqlType) -> Option<()> {
+        if ty == SqlType::Boolean {
+            let flag = cast::parse(cell, ty)?.to_string();
+            if !cell.eq_ignore_ascii_case(&flag) {
+                *cell = flag.into();
+            }
+        } else if ty.is_timestamp()
+            && let Some(millis) = timestamp_millis(cell.trim())
+        {
+            let (separator, zone) = self.time_style(ty);
+            let further_digits = fine_times(cell).next().map_or("", |(_, digits)| digits);
+            let time = timestamp_text(millis).replace(' ', separator) + further_digits;
+            let is_readable = cell.strip_suffix(zone).is_some_and(|written| {
+                written.len() >= "yyyy-MM-dd HH:mm:ss".len()
+                    && time.starts_with(written.trim_end_matches('0'))
+            });
+            if !is_readable {
+                *cell = (time + zone).into();
+            }
+        }
+        Some(())
     }
 
     fn row(&self, row: &SampleValue) -> Json {
@@ -278,6 +314,9 @@ impl<'a> JsonWriter<'a> {
                 return self.scalar(&V::Bytes(bytes.collect::<Option<_>>()?), ty);
             }
             (V::Text(text), SqlType::Bytes) => BASE64_STANDARD.encode(text),
+            (V::Bytes(bytes), SqlType::Bytes) if self.writes_avro_bytes => {
+                bytes.iter().copied().map(char::from).collect()
+            }
             (V::Bytes(bytes), SqlType::Bytes) => BASE64_STANDARD.encode(bytes),
             (V::Bytes(bytes), _) if ty.is_text() => str::from_utf8(bytes).ok()?.into(),
             (V::Text(text) | V::Enum(_, text), _) => text.clone(),
@@ -289,8 +328,7 @@ impl<'a> JsonWriter<'a> {
                 time_text((*count).into(), *digits)?.strip_prefix("1970-01-01 ")?.into()
             }
             (V::Timestamp(count, digits), _) if ty.is_timestamp() => {
-                let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
-                let separator = if self.has_iso_times { "T" } else { " " };
+                let (separator, zone) = self.time_style(ty);
                 time_text((*count).into(), *digits)?.replace(' ', separator) + zone
             }
             // A number without a logical type counts days or milliseconds, as in Flink's Avro.

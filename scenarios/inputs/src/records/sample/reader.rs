@@ -1,7 +1,4 @@
-//! Turns the lines and rows of a sample into the records of its topic.
-//!
-//! A sample is an input file exported from a real system: a dump of a Kafka topic with one line per
-//! record, or an Avro, Parquet or Protobuf file.
+//! Turns a sample of any format into the records of its topic.
 
 use std::collections::BTreeMap;
 
@@ -10,26 +7,32 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{TableCodec, TableConnector, TableDescription};
 
+use super::csv::SampleCsvParser;
 use super::dump::DumpFormat;
 use super::json::{JsonWriter, from_json};
 use super::options::declares;
-use super::{COLUMNS_HELP, PlacedRecord, Sample, SampleFormat};
+use super::{COLUMNS_HELP, Sample, SampleFormat};
 use crate::decoding::{Decoders, MessageDecoder, SampleValue};
 use crate::file::fields::RecordFields;
+use crate::file::jsonl::JsonlParser;
 use crate::file::whole_record::WholeRecord;
-use crate::file::{ByteLines, InputFile};
+use crate::file::{Batch, ByteLines, FileRecords, InputFile};
+use crate::records::tables::TopicTable;
 
-type PlacedRecords<'a> = Box<dyn Iterator<Item = Result<PlacedRecord, Diagnostic>> + 'a>;
+pub(crate) type Batches<'a> = Box<dyn Iterator<Item = Result<Batch, Diagnostic>> + 'a>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct SampleReader<'a> {
     pub(crate) sample: Sample<'a>,
-    pub(crate) codec: Option<TableCodec<'a>>,
+    pub(crate) topic: Option<TopicTable<'a>>,
     pub(crate) readers: &'a [&'a dyn Spout],
     pub(crate) named: RecordFields<'a>,
     /// Turns a line of JSON into the record that spouts read.
     pub(crate) read_line: &'a dyn Fn(Record) -> Result<Record, String>,
     pub(crate) partitions: u16,
+    pub(crate) may_be_empty: bool,
+    /// Whether the values will be encoded with an Avro schema.
+    pub(crate) is_for_avro: bool,
 }
 
 /// Converts the keys or the values in a dump to the JSON that replaces their format.
@@ -107,36 +110,70 @@ impl Offsets {
 }
 
 impl<'a> SampleReader<'a> {
-    pub(crate) fn records(
+    /// Creates a reader for a job without tables and spouts.
+    pub(crate) fn new(sample: Sample<'a>) -> Self {
+        SampleReader {
+            sample,
+            topic: None,
+            readers: &[],
+            named: RecordFields::default(),
+            read_line: &Ok,
+            partitions: u16::MAX,
+            may_be_empty: true,
+            is_for_avro: false,
+        }
+    }
+
+    pub(super) fn codec(self) -> Option<TableCodec<'a>> {
+        self.topic?.codec()
+    }
+
+    /// Returns the first `limit` records of a file.
+    pub(crate) fn batches(
         self,
         format: SampleFormat,
         file: InputFile,
         limit: usize,
-    ) -> Result<PlacedRecords<'a>, Diagnostic> {
-        match (format, self.named.names().first()) {
-            (SampleFormat::Dump(_), Some((setting, _))) => {
-                let message = format!("`{setting}` names a field, but this file has whole records");
-                Err(self.sample.error(message, &format!("remove `{setting}`")))
+    ) -> Result<Batches<'a>, Diagnostic> {
+        let name = self.sample.name;
+        Ok(match format {
+            SampleFormat::Csv => {
+                Box::new(FileRecords::new(name, file.reader, SampleCsvParser::new(self)?, limit))
             }
-            (SampleFormat::Dump(dump), None) => Ok(Box::new(self.of_dump(dump, file).take(limit))),
-            (SampleFormat::Binary(format), _) => {
-                let writer = JsonWriter::new(self.sample.table, "value");
-                let mut records = Vec::new();
+            SampleFormat::Lines(format) => {
+                let convert = move |line| self.checked((self.read_line)(line)?);
+                let parser = JsonlParser { name, format, named: self.named, convert, seen: None };
+                Box::new(FileRecords::new(name, file.reader, parser, limit))
+            }
+            SampleFormat::Dump(dump) => {
+                if let Some((setting, _)) = self.named.names().first() {
+                    let why = format!("`{setting}` names a field, but this file has whole records");
+                    return Err(self.sample.error(why, &format!("remove `{setting}`")));
+                }
+                Box::new(self.of_dump(dump, file).take(limit))
+            }
+            SampleFormat::Binary(format) => {
+                let mut writer = JsonWriter::new(self.sample.table, "value");
+                writer.writes_avro_bytes = self.is_for_avro;
+                let mut batch = Batch::default();
                 self.sample.decode(format, file, limit, &mut |row| {
                     let record = self.checked(self.of_row(&writer, row)?)?;
                     let size = record.text.len();
-                    records.push(record);
+                    batch.push(record, batch.lines.len() + 1);
                     Ok(size)
                 })?;
-                Ok(Box::new(records.into_iter().map(|record| Ok((record, None)))))
+                Box::new([Ok(batch)].into_iter())
             }
-        }
+        })
     }
 
-    /// Returns the record if every spout that reads it accepts it.
-    fn checked(self, record: Record) -> Result<Record, String> {
-        let checked = self.readers.iter().try_for_each(|spout| spout.check_record(&record));
-        checked.map(|()| record).map_err(|why| why.0)
+    /// Checks that every spout that reads a record accepts it.
+    pub(super) fn check(&self, record: &Record) -> Result<(), String> {
+        self.readers.iter().try_for_each(|spout| spout.check_record(record)).map_err(|why| why.0)
+    }
+
+    fn checked(&self, record: Record) -> Result<Record, String> {
+        self.check(&record).map(|()| record)
     }
 
     /// Converts a decoded row of a binary file to a record in the format of its table.
@@ -146,7 +183,7 @@ impl<'a> SampleReader<'a> {
             return Err(format!("it has no field `{name}`, which `{setting}` names"));
         }
         let value_of = |name: &str| writer.plain_text(row.field(name)?);
-        match self.codec.filter(|_| !writer.is_value(&row)) {
+        match self.codec().filter(|_| !writer.is_value(&row)) {
             None => (self.read_line)(self.named.record(writer.record(&row)?, &value_of)?),
             Some(codec) => {
                 let record = codec.read_row(Instant::ZERO, &writer.columns_only(&row)?);
@@ -160,22 +197,23 @@ impl<'a> SampleReader<'a> {
         self,
         dump: DumpFormat,
         file: InputFile,
-    ) -> impl Iterator<Item = Result<PlacedRecord, Diagnostic>> + 'a {
+    ) -> impl Iterator<Item = Result<Batch, Diagnostic>> + 'a {
         let sample = self.sample;
         let transcoders = ["key", "value"].map(|side| Transcoder::new(sample, file.decoders, side));
         let (mut lines, mut number, mut first_topic) = (ByteLines::new(file.reader), 0, None);
         let mut offsets = Offsets::default();
+        let mut is_first = true;
         let has_one_topic = sample.table.is_none_or(|table| {
             table.option("topic-pattern").is_none() && !table.place.contains(';')
         });
         let mut next = move || loop {
             number += 1;
-            let unreadable = |why| sample.error(format!("line {number}: {why}"), dump.help());
+            let unreadable = |why: String| Diagnostic::new(sample.name, why);
             let Some(line) = lines.next_line().map_err(unreadable)? else { return Ok(None) };
             let error = |why: String, help: &str| sample.error_in_line(number, line, why, help);
-            let Some(whole) = dump.parse(line).map_err(|why| error(why, dump.help()))? else {
-                continue;
-            };
+            let parsed = dump.parse(line, is_first).map_err(|why| error(why, dump.help()))?;
+            let Some(whole) = parsed else { continue };
+            is_first = false;
             if let Some(topic) = whole.topic.as_ref()
                 && has_one_topic
                 && let first = first_topic.get_or_insert_with(|| topic.clone())
@@ -198,7 +236,8 @@ impl<'a> SampleReader<'a> {
             }
             offsets.check(&whole, sample.table).map_err(|(why, help)| error(why, help))?;
             let record = self.of_line(dump, whole, &transcoders);
-            return Ok(Some((record.map_err(|why| error(why, COLUMNS_HELP))?, partition)));
+            let record = record.map_err(|why| error(why, COLUMNS_HELP))?;
+            return Ok(Some(Batch { records: vec![record], lines: vec![number], partition }));
         };
         std::iter::from_fn(move || next().transpose())
     }

@@ -1,0 +1,125 @@
+//! Turns the rows of a CSV file into records in the format of their table.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use stormglass_api::component::Record;
+use stormglass_api::component::csv::{CsvFields, RecordLayout};
+use stormglass_format::problem::Diagnostic;
+use stormglass_sql_plan::{ColumnOrigin, SqlType};
+
+use super::json::JsonWriter;
+use super::options::{csv_delimiter, has_json};
+use super::reader::SampleReader;
+use crate::file::csv::{CsvFile, CsvParser};
+use crate::file::{Batch, Chunk, RecordParser};
+
+/// The name of a column, and its type if it is a physical column of a table.
+type Column = (String, Option<SqlType>);
+
+pub(super) struct SampleCsvParser<'a> {
+    csv: CsvParser<'a>,
+    reader: SampleReader<'a>,
+    /// The columns, if each row becomes a JSON object.
+    json_columns: Option<Vec<Column>>,
+}
+
+impl<'a> SampleCsvParser<'a> {
+    pub(super) fn new(reader: SampleReader<'a>) -> Result<Self, Diagnostic> {
+        let SampleReader { sample, readers, named, .. } = reader;
+        let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
+        let mut layout = layouts.next();
+        if layouts.any(|other| Some(other) != layout) {
+            let message =
+                format!("the spouts that read `{}` expect different columns", sample.name);
+            let help = "give them the same `record_layout`, or a topic each";
+            return Err(Diagnostic::new("", message).help(help));
+        }
+        if let (None, Some(codec)) = (&layout, reader.codec()) {
+            let names = codec.0.stored.iter().map(|column| column.name.clone());
+            layout = Some(RecordLayout::UncheckedColumns(names.collect()));
+        }
+        let delimiter = csv_delimiter(sample.table);
+        let csv = CsvParser { name: sample.name, layout, delimiter, named, columns: None };
+        Ok(SampleCsvParser { csv, reader, json_columns: None })
+    }
+
+    /// Returns the columns of the JSON objects, if the job needs such. A table has its physical
+    /// columns, and the metadata columns in the `header`.
+    fn json_columns(&self, header: Vec<String>) -> Option<Vec<Column>> {
+        if self.reader.is_for_avro {
+            return Some(header.into_iter().map(|name| (name, None)).collect());
+        }
+        let table = self.reader.sample.table.filter(|table| has_json(table))?;
+        let columns = table.columns.iter().filter_map(|column| match column.origin {
+            ColumnOrigin::Physical => Some((column.name.clone(), Some(column.ty))),
+            ColumnOrigin::Metadata { .. } if header.contains(&column.name) => {
+                Some((column.name.clone(), None))
+            }
+            _ => None,
+        });
+        Some(columns.collect())
+    }
+
+    /// Converts a row to an object of strings, which the format converts to the columns' types.
+    fn convert(&self, columns: &[Column], row: &mut Record) -> Result<(), String> {
+        let writer = JsonWriter::new(self.reader.sample.table, "value");
+        let mut fields: BTreeMap<_, Option<Cow<'_, str>>> = BTreeMap::new();
+        for ((name, ty), mut cell) in columns.iter().zip(CsvFields::new(&row.text)) {
+            if let (Some(ty), Some(text)) = (ty, &mut cell) {
+                writer
+                    .respell(text, *ty)
+                    .ok_or_else(|| format!("`{name}` is {ty}, not `{text}`"))?;
+            }
+            fields.insert(name, cell);
+        }
+        row.text = serde_json::to_string(&fields).unwrap_or_default().into();
+        *row = match self.reader.codec().filter(|codec| codec.0.format.has_changes()) {
+            Some(codec) => codec.read_row(row.arrival, &row.text).map_err(|why| why.0)?,
+            None => (self.reader.read_line)(row.clone())?,
+        };
+        Ok(())
+    }
+}
+
+impl RecordParser for SampleCsvParser<'_> {
+    fn parse(
+        &mut self,
+        chunk: Chunk<'_>,
+        limit: usize,
+        batch: &mut Batch,
+    ) -> Result<usize, Diagnostic> {
+        if self.csv.columns.is_none() {
+            // An empty topic does not even need a header.
+            if self.reader.may_be_empty && chunk.text.trim().is_empty() {
+                return Ok(chunk.text.len());
+            }
+            let header = CsvFile::new(self.csv.name, chunk.text)?.header().values();
+            self.json_columns = self.json_columns(header);
+            if let Some(columns) = &self.json_columns {
+                let names = columns.iter().map(|(name, _)| name.clone());
+                self.csv.layout = Some(RecordLayout::Columns(names.collect()));
+                self.csv.delimiter = b',';
+            }
+        }
+        let used = self.csv.parse(chunk, limit, batch)?;
+        let codec = self.reader.codec();
+        let scanner = codec.filter(|codec| codec.0.has_plain_records());
+        let mut values = Vec::new();
+        for (row, line) in batch.records.iter_mut().zip(&batch.lines) {
+            let error = |why| {
+                let help = "correct the value, or leave it empty for NULL";
+                self.reader.sample.error(why, help).at(chunk.locate_line(*line))
+            };
+            if let Some(columns) = &self.json_columns {
+                self.convert(columns, row).map_err(error)?;
+            }
+            // Scanning is the fast way to accept a row. Only the check can say what is wrong.
+            values.clear();
+            if scanner.is_none_or(|codec| codec.0.scan_row(row, &mut values).is_none()) {
+                self.reader.check(row).map_err(error)?;
+            }
+        }
+        Ok(used)
+    }
+}
