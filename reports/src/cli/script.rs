@@ -32,10 +32,10 @@ use crate::files::{self, JobPath, PathFormat};
 pub struct ScriptArgs {
     /// Read a table from a sample; may be repeated
     ///
-    /// FILE has JSON, CSV or TSV with a header, Avro, Parquet, Protobuf, or the output of kcat -J or
-    /// of Kafka's console consumer. Tables without a file get generated rows. In a Flux file, TABLE
-    /// is a Kafka spout. For a jar or a command it is a topic, and each line of any other file is a
-    /// value.
+    /// FILE has JSON, CSV or TSV with a header, Avro, Parquet, Protobuf, or the output of kcat -J
+    /// or of Kafka's console consumer. Tables without a file get generated rows. In a Flux file,
+    /// TABLE is a Kafka spout. For a jar or a command it is a topic, and each line of any other
+    /// file is a value.
     #[arg(long = "input", alias = "samples", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,

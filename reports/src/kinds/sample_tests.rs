@@ -41,7 +41,7 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let read = |name| std::fs::read(Path::new(FILES).join(name)).unwrap();
     let lines = |line: fn(u8) -> String| String::from_iter((0..3).map(line));
     let texts = [
-        ("orders.csv", "id,note\n0,é\n1,\"a\nb\"\n2,\n".to_string()),
+        ("orders.csv", "id,note\n0,é\n\n1,\"a\nb\"\n2,\n".to_string()),
         ("orders.tsv", "id\tnote\n0\ta,b\n1\t\n2\té\n".into()),
         ("joined.jsonl", "{\"id\":0}\n{\"id\":1}{\"id\":2}\n".into()),
         ("array.json", json!([{"id": 0}, {"id": 1}, {"id": 2}]).to_string()),
@@ -243,16 +243,18 @@ fn the_test_api_reads_each_format() {
 fn an_application_gets_the_times_partitions_and_bytes_of_a_dump() {
     let project = Project::new();
     let dump = std::fs::read(Path::new(FILES).join("orders.kcat")).unwrap();
-    let dump = [&dump[..], br#"{"topic":"orders","partition":7,"offset":0,"tstype":"create","ts":1769853609000,"key":null,"payload":null}"#].concat();
+    let tombstone = json!({"topic": "orders", "partition": 7, "offset": 0, "tstype": "create",
+        "ts": 1_769_853_609_000_i64, "key": null, "payload": null});
+    let dump = [dump, tombstone.to_string().into_bytes()].concat();
     let input = format!("--input=t={}", project.write("dump", &dump));
     let records =
         project.records_of_application(Kind::KafkaCommand, "", &["--program=true", &input]);
-    let places = records.iter().map(|it| (it.partition.unwrap(), it.record.timestamp % 10_000));
+    let places =
+        records.iter().map(|input| (input.partition.unwrap(), input.record.timestamp % 10_000));
     assert_eq!(Vec::from_iter(places), [(0, 0), (0, 4_500), (2, 2_250), (7, 9_000)]);
     let messages = std::fs::read(Path::new(FILES).join("orders.pb")).unwrap();
-    let length = usize::from(messages[0]);
-    assert_eq!(records[0].record.value.as_deref().map(<[u8]>::len), Some(length));
-    assert!(records[0].record.value.as_deref().unwrap().contains(&0xff));
+    let first = &messages[1..=usize::from(messages[0])];
+    assert_eq!(records[0].record.value.as_deref(), Some(first));
     assert_eq!(records[3].record.value, None);
 }
 
@@ -273,5 +275,20 @@ fn the_key_field_and_the_avro_schema_apply_to_each_format() {
         let mut values = Vec::from_iter(read(&schema).into_iter().map(|record| record.value));
         values.sort();
         assert_eq!(values, ["\0\0\0\0\x01\0", "\0\0\0\0\x01\x02", "\0\0\0\0\x01\x04"], "{name}");
+    }
+}
+
+#[test]
+fn without_a_table_the_rows_must_fit_their_header() {
+    let project = Project::new();
+    let files = Files::Folder(PathBuf::new());
+    for (text, refusal) in [
+        ("1,a\n2,b\n", "a.csv:1:1: the header has the value `1`"),
+        ("Orders\nid,note\n1,a\n", "a.csv:2:4: line 2 has the wrong number of values"),
+        ("Orders,,\nid,note,at\n", "a.csv:1:9: the header has the column `` twice"),
+    ] {
+        let file = project.write("a.csv", text.as_bytes());
+        let error = read_sample(&file, None, false, &|name| files.load(name)).unwrap_err();
+        assert!(error.to_string().contains(refusal), "{error}");
     }
 }

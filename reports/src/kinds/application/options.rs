@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use stormglass_applications::input;
 use stormglass_applications::job::{
@@ -16,6 +17,7 @@ use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::campaign::fingerprint::code_files;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
+use stormglass_inputs::file::LineFormat;
 use stormglass_inputs::records::{SampleFormat, read_sample};
 use stormglass_sim::settings::suggest;
 
@@ -147,6 +149,13 @@ fn read_records(input: &mut InputTopic) -> Result<(), CommandError> {
         note!("note: the first line of {} is its header, and no record", input.file);
     }
     input.set_records(format, batches);
+    let is_malformed =
+        |line: &String| !line.is_empty() && serde_json::from_str::<IgnoredAny>(line).is_err();
+    if format == SampleFormat::Lines(LineFormat::JsonLines)
+        && let Some(index) = input.lines.iter().position(is_malformed)
+    {
+        note!("note: {}:{} is not JSON; such a line is a value as it is", input.file, index + 1);
+    }
     Ok(())
 }
 

@@ -236,7 +236,7 @@ fn csv_is_converted_to_the_format_of_its_table() {
     }
     folder.write(
         "iso.csv",
-        "id;placed;paid;note\n1;2026-03-04T10:00:00;1;a,b|\n2;2026-03-04T11:00:00+01:00;t;a,b|
+        "id;placed;paid;note\n1;2026-03-04T10:00:00;1;a,b|\n2.0;2026-03-04T11:00:00+01:00;t;a,b|
 3;2026-03-04 10:00:00.000Z;TRUE;a,b|\n",
     );
     for format in ["json", "json', 'json.timestamp-format.standard' = 'ISO-8601"] {

@@ -196,6 +196,7 @@ impl<'a> CsvFile<'a> {
         while records.len() < limit
             && let Some((length, commas)) = measure_line(&bytes[start..], self.delimiter)
             && length > 1
+            && bytes[start] != b' '
             && width.is_none_or(|width| commas + 1 == width)
             && let end = start + length - usize::from(bytes[start + length - 1] == b'\r')
             && bytes[start..end] != *header.as_bytes()
@@ -309,6 +310,11 @@ impl<'a> CsvFile<'a> {
     /// Returns the position of each of `columns` in the rows.
     fn find_columns(&self, columns: &[String]) -> Result<Vec<usize>, Diagnostic> {
         let help = format!("begin the file with a header that has the names {}", columns.join(","));
+        let mut later_names = self.header.raw_fields().skip(1).peekable();
+        if later_names.peek().is_some() && later_names.all(|name| name.starts_with(' ')) {
+            let problem = self.error_at(self.header, 1, "a space follows each delimiter".into());
+            return Err(problem.help("remove these in all lines: they would be part of the values"));
+        }
         let mut positions = Vec::new();
         for column in columns {
             let Some(position) = self.find_column(column, columns)? else {
@@ -414,6 +420,20 @@ pub(crate) struct CsvParser<'a> {
     pub(crate) columns: Option<CsvColumns<'a>>,
 }
 
+impl CsvParser<'_> {
+    /// Asks for the columns that a header names, so that rows stay as they are but must fit it.
+    pub(crate) fn follow_header(&mut self, file: &CsvFile<'_>) -> Result<(), Diagnostic> {
+        file.check_header(
+            "add a header, or give the file another ending if each line is a record",
+        )?;
+        if file.header.text != NO_NAMES {
+            self.layout = Some(RecordLayout::Columns(file.header.values()));
+            self.delimiter = file.delimiter;
+        }
+        Ok(())
+    }
+}
+
 /// Fails if a column is missing, a row does not fit the layout, or a timestamp cannot be parsed.
 impl RecordParser for CsvParser<'_> {
     fn parse(
@@ -455,7 +475,7 @@ impl RecordParser for CsvParser<'_> {
             // spout handles malformed rows itself and more rows follow.
             let is_checked =
                 matches!(layout, Some(RecordLayout::Columns(_) | RecordLayout::Tables(_)));
-            if row.text.is_empty()
+            if row.text.trim_matches(' ').is_empty()
                 && width != 1
                 && (is_checked || file.rest.trim_start().is_empty())
             {

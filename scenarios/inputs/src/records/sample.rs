@@ -250,8 +250,8 @@ impl Sample<'_> {
 }
 
 /// Reads a sample for an application, which has no table. `key` names the key column of a CSV file.
-/// With `is_for_avro`, the rows of a CSV file become JSON objects, and bytes in the rows of a binary
-/// file are in Avro's JSON encoding.
+/// With `is_for_avro`, the rows of a CSV file become JSON objects, and bytes in the rows of a
+/// binary file are in Avro's JSON encoding.
 ///
 /// # Errors
 /// If the file cannot be read, or is ambiguous.

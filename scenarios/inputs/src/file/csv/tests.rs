@@ -47,6 +47,7 @@ fn columns_are_found_by_name() {
         ("k,s\n1,5\" disk\n2,b\n", "1,5\" disk|2,b"),
         ("k,s\r1,\"a\rb\"\r", "1,\"a\nb\""),
         ("k,s\n1,\"a\rb\"\n", "1,\"a\rb\""),
+        ("k,s\n1,a\n  \n2,b\n", "1,a|2,b"),
         // Other delimiters.
         ("k;s\n1;a,b\n2;\"c;\"\n", "1,\"a,b\"|2,\"c;\""),
         ("s\tx, y\tk\n5\", a\t\t1\n", "1,\"5\"\", a\""),
@@ -58,6 +59,7 @@ fn columns_are_found_by_name() {
         ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
         ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
         (",s\n0,a\n", "1:3: there is no column `k`"),
+        ("k, s\n1, a\n", "1:3: a space follows each delimiter"),
         ("k,text\n1,a\n", "1:7: there is no column `s`"),
         ("Orders\nk,s\n1,a\n", "1:7: there is no column `k`"),
         ("k,s\n1,a\nk,s\n2,b\nand more than a block,c\n", "3:1: this line repeats the header"),

@@ -20,6 +20,7 @@ type Column = (String, Option<SqlType>);
 pub(super) struct SampleCsvParser<'a> {
     csv: CsvParser<'a>,
     reader: SampleReader<'a>,
+    writer: JsonWriter<'a>,
     /// The columns, if each row becomes a JSON object.
     json_columns: Option<Vec<Column>>,
 }
@@ -41,7 +42,8 @@ impl<'a> SampleCsvParser<'a> {
         }
         let delimiter = csv_delimiter(sample.table);
         let csv = CsvParser { name: sample.name, layout, delimiter, named, columns: None };
-        Ok(SampleCsvParser { csv, reader, json_columns: None })
+        let writer = JsonWriter::new(sample.table, "value");
+        Ok(SampleCsvParser { csv, reader, writer, json_columns: None })
     }
 
     /// Returns the columns of the JSON objects, if the job needs such. A table has its physical
@@ -63,11 +65,10 @@ impl<'a> SampleCsvParser<'a> {
 
     /// Converts a row to an object of strings, which the format converts to the columns' types.
     fn convert(&self, columns: &[Column], row: &mut Record) -> Result<(), String> {
-        let writer = JsonWriter::new(self.reader.sample.table, "value");
         let mut fields: BTreeMap<_, Option<Cow<'_, str>>> = BTreeMap::new();
         for ((name, ty), mut cell) in columns.iter().zip(CsvFields::new(&row.text)) {
             if let (Some(ty), Some(text)) = (ty, &mut cell) {
-                writer
+                self.writer
                     .respell(text, *ty)
                     .ok_or_else(|| format!("`{name}` is {ty}, not `{text}`"))?;
             }
@@ -94,8 +95,11 @@ impl RecordParser for SampleCsvParser<'_> {
             if self.reader.may_be_empty && chunk.text.trim().is_empty() {
                 return Ok(chunk.text.len());
             }
-            let header = CsvFile::new(self.csv.name, chunk.text)?.header().values();
-            self.json_columns = self.json_columns(header);
+            let file = CsvFile::new(self.csv.name, chunk.text)?;
+            if self.csv.layout.is_none() && self.reader.may_be_empty {
+                self.csv.follow_header(&file)?;
+            }
+            self.json_columns = self.json_columns(file.header().values());
             if let Some(columns) = &self.json_columns {
                 let names = columns.iter().map(|(name, _)| name.clone());
                 self.csv.layout = Some(RecordLayout::Columns(names.collect()));

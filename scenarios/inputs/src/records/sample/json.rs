@@ -193,26 +193,28 @@ impl<'a> JsonWriter<'a> {
         (separator, if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" })
     }
 
-    /// Rewrites a truth value or a time in a CSV file, unless the format reads it as it is. Returns
-    /// `None` for a text that the format would silently take as false.
+    /// Rewrites a truth value, an integer or a time in a CSV file, unless the format reads it as it
+    /// is. Returns `None` for a text that the format would silently take as false.
     pub(super) fn respell(&self, cell: &mut Cow<'_, str>, ty: SqlType) -> Option<()> {
         if ty == SqlType::Boolean {
             let flag = cast::parse(cell, ty)?.to_string();
             if !cell.eq_ignore_ascii_case(&flag) {
                 *cell = flag.into();
             }
-        } else if ty.is_timestamp()
-            && let Some(millis) = timestamp_millis(cell.trim())
+        } else if ty.is_integer()
+            && let Some(whole) = cell.strip_suffix(".0")
         {
+            *cell = whole.to_string().into();
+        } else if ty.is_timestamp() {
             let (separator, zone) = self.time_style(ty);
-            let further_digits = fine_times(cell).next().map_or("", |(_, digits)| digits);
-            let time = timestamp_text(millis).replace(' ', separator) + further_digits;
-            let is_readable = cell.strip_suffix(zone).is_some_and(|written| {
-                written.len() >= "yyyy-MM-dd HH:mm:ss".len()
-                    && time.starts_with(written.trim_end_matches('0'))
+            let time = cell.strip_suffix(zone).and_then(|text| text.split_once(separator));
+            let is_readable = time.is_some_and(|(_, time)| {
+                time.len() >= "HH:mm:ss".len() && !time.contains(['Z', '+', '-', ' '])
             });
-            if !is_readable {
-                *cell = (time + zone).into();
+            if !is_readable && let Some(millis) = timestamp_millis(cell.trim()) {
+                let further_digits = fine_times(cell).next().map_or("", |(_, digits)| digits);
+                let time = timestamp_text(millis).replace(' ', separator);
+                *cell = [&time, further_digits, zone].concat().into();
             }
         }
         Some(())
