@@ -48,7 +48,8 @@ pub fn survey_jar(
     let mut files = BTreeMap::new();
     for topic in topics_of(&survey.job.graph).iter().filter(|topic| !topic.is_recorded()) {
         let key = format!("topics.{}.jsonl.file", topic.key());
-        if keys.find(&key).is_none() {
+        let has_csv = keys.find(&format!("topics.{}.csv", topic.key())).is_some();
+        if keys.find(&key).is_none() && !has_csv {
             let path = format!("{folder}/{}.records.jsonl", topic.key());
             keys.set(&key, path.as_str());
             files.insert(path, topic.source.name.clone());
