@@ -6,8 +6,10 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
     ComponentRole, InputSource, Override, Scenario, default_faults, folder_of,
 };
+use stormglass_inputs::records::measure;
 use stormglass_multilang_jobs::flux::{FluxFiles, FluxTopology};
 
+use super::Files;
 use crate::stderr::note;
 
 /// The settings for which `--filter` and `--env-filter` stand.
@@ -42,7 +44,22 @@ pub(super) fn implied_scenario(
     let overrides = flux.settings().chain(given.cloned());
     let overrides =
         overrides.map(|setting| setting.moved(&["topics", flux.first_spout()], "input"));
-    let mut scenario = Scenario::from_tree(keys, file, &Vec::from_iter(overrides))?;
+    let mut overrides = Vec::from_iter(overrides);
+    let mut scenario = Scenario::from_tree(keys.clone(), file, &overrides)?;
+    // A dump can name more partitions than its spout has tasks.
+    let files = Files::next_to(file);
+    for (id, _) in flux.components.iter().filter(|(_, part)| part.kind == ComponentRole::KafkaSpout)
+    {
+        let topic = scenario.topic_of(id);
+        if let Some(name) = topic.source.file().filter(|name| folder_of(file).join(name).is_file())
+            && let Some(count) = measure(name, None, &|name| files.load(name)).partitions
+            && count > topic.partitions
+        {
+            let setting = Override::at(&["topics", id, "partitions"], u64::from(count));
+            overrides.insert(0, setting.moved(&["topics", flux.first_spout()], "input"));
+            scenario = Scenario::from_tree(keys.clone(), file, &overrides)?;
+        }
+    }
     scenario.origin.add_secrets(&flux.secrets);
     flux.notes.iter().for_each(|text| note!("note: {text}"));
     for (id, _) in

@@ -41,7 +41,7 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let read = |name| std::fs::read(Path::new(FILES).join(name)).unwrap();
     let lines = |line: fn(u8) -> String| String::from_iter((0..3).map(line));
     let texts = [
-        ("orders.csv", "id,note\n0,é\n\n1,\"a\nb\"\n2,\n".to_string()),
+        ("orders.csv", "id,note\n0,é\n1,\"a\nb\"\n2,\n".to_string()),
         ("orders.tsv", "id\tnote\n0\ta,b\n1\t\n2\té\n".into()),
         ("joined.jsonl", "{\"id\":0}\n{\"id\":1}{\"id\":2}\n".into()),
         ("array.json", json!([{"id": 0}, {"id": 1}, {"id": 2}]).to_string()),
@@ -87,8 +87,8 @@ impl Given {
     /// Returns the field `id` of a JSON object, or the first of a row.
     fn id(&self) -> String {
         match serde_json::from_str::<Value>(&self.value) {
-            Ok(row) => row["id"].to_string().replace('"', ""),
-            Err(_) => self.value.split([',', '\t']).next().unwrap().into(),
+            Ok(Value::Object(row)) => row["id"].to_string().replace('"', ""),
+            _ => self.value.split([',', '\t']).next().unwrap().into(),
         }
     }
 }

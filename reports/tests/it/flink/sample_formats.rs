@@ -283,3 +283,17 @@ fn a_folder_has_its_scripts_however_they_are_saved() {
     std::fs::write(folder.path("job.sql"), b"-- The job\n-- J\xfcrgen\nSELECT 1;").unwrap();
     assert_shows(&folder.shell(run), 64, &["job.sql", "line 2 is not UTF-8"]);
 }
+
+#[test]
+fn a_spout_of_a_flux_file_takes_the_partitions_of_a_dump() {
+    let folder = samples("flux");
+    folder.write(
+        "job.yaml",
+        "name: job
+spouts: [{ id: t, className: org.apache.storm.kafka.spout.KafkaSpout }]
+bolts: [{ id: o, className: org.apache.storm.flux.wrappers.bolts.LogInfoBolt }]
+streams: [{ from: t, to: o, grouping: { type: SHUFFLE } }]",
+    );
+    let output = folder.shell("stormglass run job.yaml --input t=json.kcat --fault none --rows -");
+    assert_shows(&output, 0, &[r#""partition":2,"offset":0,"key":"user:1""#]);
+}
