@@ -187,5 +187,5 @@ fn a_missing_file_is_named_with_the_line_that_asks_for_it() {
         &["mine.toml:4", "mine.csv", "no such file", "^"],
     );
     folder.write("mine.csv", "departure,origin,destination,delay_minutes,distance_miles\n");
-    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["no row"]);
+    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["no records"]);
 }

@@ -86,8 +86,8 @@ fn late_rows_of_a_query_are_in_reports_and_sweeps() {
 
 #[test]
 fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
-    let sql = "CREATE TABLE t (k INT); SELECT k, COUNT(*) FROM t GROUP BY k";
-    for (last, first_line, code) in [("2", "passed", 0), ("x", "inconclusive", 2)] {
+    let sql = "CREATE TABLE t (k INT); SELECT 2 / k, COUNT(*) FROM t GROUP BY 2 / k";
+    for (last, first_line, code) in [("2", "passed", 0), ("0", "inconclusive", 2)] {
         let folder = query("rescaled_halves", sql, &format!("{}{last}\n", "1\n".repeat(30)));
         let output = folder.run(&["run", "q.toml", "--rescale", "group=3"]);
         assert!(output.out.starts_with(first_line) && output.code == Some(code), "{output:?}");

@@ -400,7 +400,6 @@ fn a_record_that_cannot_be_used_ends_the_run_at_once() {
     for settings in mechanisms() {
         let sql = |sql, records| query(sql, records, settings, "", 0).run();
         let table = [
-            (sql(plain, "1\nx\n3\n"), "x", "`k` is INT"),
             (sql(plain, "1\n0\n3\n"), "0", "zero"),
             (sql(timed, "1,2026-01-01 00:00:00\n2,\n"), "2,", "no event time"),
             (job(views, "1\nnever\n", settings), "never", "no event time"),

@@ -69,9 +69,9 @@ fn a_file_of_nothing_but_dead_letters_is_a_run_like_any_other() {
 
 #[test]
 fn a_file_without_a_row_is_refused() {
-    for text in ["", "\n", "departure,origin,destination,delay,distance\n"] {
+    for text in ["", "\n", "departure,origin,destination,delay_minutes,distance_miles\n"] {
         let problem = run_file(text).unwrap_err();
-        assert!(problem.contains("row") || problem.contains("empty"), "{problem}");
+        assert!(problem.contains("no records") || problem.contains("empty"), "{problem}");
     }
 }
 
