@@ -17,7 +17,8 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crates share a folder").to_path_buf()
 }
 
-/// Returns all text files, sorted by path. Skips build and run artifacts.
+/// Returns all text files, sorted by path. Skips build and run artifacts, and the files that
+/// earlier releases have stored.
 ///
 /// # Panics
 /// If the tree cannot be read.
@@ -36,7 +37,7 @@ fn walk(folder: &Path, path: &str, found: &mut Vec<Source>) {
         let is_build = name == "target" || name.starts_with("target-") || name == "node_modules";
         let is_artifact = is_build || name == ".git" || name == "stormglass-runs";
         let inner = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
-        if is_artifact {
+        if is_artifact || inner == "tests/stored/files" {
             continue;
         }
         if entry.path().is_dir() {
