@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::case_file::VERSION_AND_COMMIT;
 use stormglass_harness::command::guard::OutputGuard;
 use stormglass_harness::command::kinds::{Kinds, needs_cluster};
 use stormglass_harness::command::options::{GlobalOptions, Options};
@@ -62,7 +63,7 @@ pub use script::ScriptArgs;
 /// Stormglass simulates a whole cluster in one process, injects crashes and network, disk and clock
 /// faults, and checks that every record counts exactly once. Any run can be repeated from its seed.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "stormglass", version)]
+#[command(name = "stormglass", version = VERSION_AND_COMMIT)]
 pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]

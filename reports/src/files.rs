@@ -19,6 +19,7 @@ use stormglass_harness::command::job_id::JobId;
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
 use stormglass_multilang::Programs;
+use stormglass_runner::stored::{Format, VERSION_KEY};
 use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -270,9 +271,11 @@ impl JobPath {
             PathFormat::Other(content) => return Err(project::refusal(name, content)),
             PathFormat::Shipped => return Ok((catalog::load(name, &settings)?, Files::Shipped)),
             PathFormat::Flux { .. } => {
+                let files = Files::next_to(name);
+                let read_text = |file: &str| read(Path::new(file));
                 let scenario =
-                    flux::implied_scenario(name, &settings, &|file| read(Path::new(file)))?;
-                return Ok((scenario, Files::next_to(name)));
+                    flux::implied_scenario(name, &settings, &read_text, &|file| files.load(file))?;
+                return Ok((scenario, files));
             }
             PathFormat::Jar => jar::implied_scenario(name, &settings, &read_file, registry)?,
             PathFormat::Scenario | PathFormat::Project => {
@@ -317,7 +320,12 @@ pub(crate) fn note_missing_secrets(scenario: &Scenario, registry: &Registry) {
 fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
     let text = read(path)?;
     let lines = text.lines().map(str::trim);
-    let settings: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
+    let mut settings: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
+    let is_version = |line: &mut &str| Override::from(*line).key().trim() == VERSION_KEY;
+    let version = settings.extract_if(.., is_version).last().map(Override::from);
+    Format::Scenario
+        .read_version(version.as_ref().map(Override::written_value))
+        .map_err(|why| Diagnostic::new(&path.display().to_string(), why))?;
     match settings.iter().find(|line| line.starts_with('[') || !line.contains('=')) {
         Some(line) => {
             let message = format!("`{line}` is not a setting");
@@ -356,7 +364,8 @@ pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
         // A shipped scenario is never opened again.
         case.overrides.clear();
     }
-    (case.header.kind, case.header.program) = (kind.into(), version::description());
+    case.header.kind = kind.into();
+    case.header.program = case_file::BUILD.clone();
     case.to_json()
 }
 

@@ -126,3 +126,16 @@ fn each_command_has_examples_that_run() {
         }
     }
 }
+
+#[test]
+fn the_cases_of_version_1_still_open() {
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../stored/files/protocol");
+    let folder = &tempdir().unwrap();
+    for name in ["failed.case.json", "template.case.json"] {
+        std::fs::copy(format!("{stored}/{name}"), folder.path().join(name)).unwrap();
+    }
+    run(folder, 1, "replay failed.case.json");
+    run(folder, 1, "shrink failed.case.json");
+    run(folder, 1, "explain failed.case.json");
+    run(folder, 0, "replay .");
+}

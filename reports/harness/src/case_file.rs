@@ -1,14 +1,13 @@
 //! Case files, which save a run so that it can be replayed: naming, reading and writing them, and
 //! comparing a replay with the recorded result.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use stormglass_runner::case_header::{COMMAND_KEYS, CaseHeader, NAME_AND_VERSION};
+use stormglass_runner::case_header::{COMMAND_KEYS, CaseHeader};
+use stormglass_runner::stored::migrate_case;
 use stormglass_runner::verdict::Verdict;
 
 use crate::campaign::fingerprint;
@@ -20,15 +19,18 @@ pub const RUNS_FOLDER: &str = "stormglass-runs";
 /// File name suffix of case files.
 const SUFFIX: &str = ".case.json";
 
-/// The version, and a fingerprint of the running executable. Unlike a commit, the fingerprint
-/// covers a user's own code and uncommitted changes, and needs no build script.
+/// The version of Stormglass, and the commit of its sources.
+pub const VERSION_AND_COMMIT: &str =
+    concat!(env!("CARGO_PKG_VERSION"), ", commit ", env!("STORMGLASS_COMMIT"));
+
+/// The version, the commit, and a fingerprint of the running executable. Only the fingerprint
+/// covers a user's own code and uncommitted changes.
 pub static BUILD: LazyLock<String> = LazyLock::new(|| {
-    match std::env::current_exe().and_then(|path| fingerprint::of_executable(&path)) {
-        Ok(fingerprint) => format!("{NAME_AND_VERSION}, build {fingerprint:016x}"),
-        Err(error) => {
-            format!("{NAME_AND_VERSION}, build unknown ({})", output::describe_io_error(&error))
-        }
-    }
+    let build = match std::env::current_exe().and_then(|path| fingerprint::of_executable(&path)) {
+        Ok(fingerprint) => format!("{fingerprint:016x}"),
+        Err(error) => format!("unknown ({})", output::describe_io_error(&error)),
+    };
+    format!("stormglass {VERSION_AND_COMMIT}, build {build}")
 });
 
 /// Returns the name of a run's case: `SCENARIO-SEED.case.json`, with planted bugs after the seed.
@@ -84,9 +86,8 @@ pub fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
 
 /// Whether a path that may name either a job or a case file names a case file.
 pub fn is_case(path: &Path) -> bool {
-    let has_header = || output::read(path).is_ok_and(|text| CaseHeader::from_json(&text).is_ok());
     // Only regular files are inspected, because a pipe can be read only once.
-    path.to_string_lossy().ends_with(".json") || path.is_file() && has_header()
+    path.to_string_lossy().ends_with(".json") || path.is_file() && CaseFile::read(path).is_ok()
 }
 
 /// A case file whose header has been read.
@@ -94,7 +95,7 @@ pub fn is_case(path: &Path) -> bool {
 pub struct CaseFile {
     /// The path of the file, for errors.
     pub source: String,
-    /// The whole contents of the file.
+    /// The whole contents of the file, in today's format.
     pub text: String,
     /// The job kind and the recorded result.
     pub header: CaseHeader,
@@ -110,9 +111,10 @@ impl CaseFile {
     /// Reads a case file and parses its header.
     ///
     /// # Errors
-    /// If the file cannot be read, is not a case, or has an unsupported version.
+    /// If the file cannot be read, is not a case, or has a newer version.
     pub fn read(path: &Path) -> Result<CaseFile, String> {
-        let (text, source) = (output::read(path)?, path.display().to_string());
+        let source = path.display().to_string();
+        let text = migrate_case(&output::read(path)?).map_err(|why| format!("{source}: {why}"))?;
         let problem = if text.trim_start().starts_with('{') {
             match CaseHeader::from_json(&text) {
                 Ok((header, mut keys)) => {
@@ -140,18 +142,6 @@ impl CaseFile {
         };
         Err(format!("{source}: {problem}"))
     }
-}
-
-/// Returns the `text` of a case file with one key set, and everything else unchanged.
-pub fn with_key(text: &str, key: &str, value: &Value) -> String {
-    let raw: BTreeMap<String, &RawValue> = serde_json::from_str(text).unwrap_or_default();
-    let Some(old) = raw.get(key).map(|old| old.get()) else {
-        let body = text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
-        return format!("{body},\n  \"{key}\": {value}\n}}\n");
-    };
-    // `old` borrows from `text`, so the difference of their addresses is its offset.
-    let start = old.as_ptr().addr() - text.as_ptr().addr();
-    [&text[..start], &value.to_string(), &text[start + old.len()..]].concat()
 }
 
 /// Writes a case file, creating its folder if necessary.

@@ -28,6 +28,7 @@ pub mod options;
 mod output;
 pub(crate) mod pin;
 pub mod project_file;
+pub mod regression;
 pub mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;

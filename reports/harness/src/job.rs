@@ -162,6 +162,20 @@ pub trait Case {
     fn has_copy(&self) -> bool {
         false
     }
+    /// Describes the user's own data in the case file, such as "12 lines of orders.jsonl".
+    fn stored_data(&self) -> Vec<String> {
+        Vec::new()
+    }
+    /// Whether the case file has all of the job's logic, and so keeps its bug after a fix.
+    fn has_all_code(&self) -> bool {
+        false
+    }
+    /// Returns the case with the same input and faults, but slightly different timing, for each
+    /// `number` from 1 to [`NEARBY_RUNS`](crate::command::regression::NEARBY_RUNS). `None` if
+    /// [`Case::check_pinned`] does not depend on one timing.
+    fn nearby(&self, _number: u64) -> Option<Box<dyn Case>> {
+        None
+    }
     /// Returns the planned faults, each in the form of `--fault`.
     ///
     /// # Errors
@@ -274,6 +288,8 @@ pub struct PinnedResult {
     pub signatures: Vec<String>,
     /// The seed of the case, if it is a run of a job.
     pub seed: Option<u64>,
+    /// Whether [nearby runs](Case::nearby) were searched for the failure.
+    pub has_nearby_runs: bool,
 }
 
 impl PinnedResult {

@@ -47,7 +47,6 @@ pub fn describe_io_error(error: &std::io::Error) -> String {
         ErrorKind::IsADirectory => "it is a folder",
         ErrorKind::NotADirectory => "a part of its path is a file, not a folder",
         ErrorKind::PermissionDenied => "permission denied",
-        ErrorKind::InvalidData => "it is not UTF-8 text",
         ErrorKind::StorageFull => "no space left on the disk",
         _ => {
             let text = error.to_string();
@@ -154,9 +153,10 @@ pub fn to_json(value: &impl serde::Serialize) -> String {
 /// Reads a text file.
 ///
 /// # Errors
-/// If the file cannot be read or is not UTF-8. The message includes the path.
+/// If the file cannot be read or is not text. The message includes the path.
 pub fn read(path: &Path) -> Result<String, String> {
-    fs::read_to_string(path).map_err(|error| unreadable(path, &error))
+    let bytes = fs::read(path).map_err(|error| unreadable(path, &error))?;
+    stormglass_text::decode(&bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 pub(crate) fn unreadable(path: &Path, error: &std::io::Error) -> String {

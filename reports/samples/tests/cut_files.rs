@@ -33,7 +33,8 @@ fn valid_prefixes(name: &str, start: usize, places: &[&str]) -> Vec<u64> {
     let (whole, count) = (bytes_of(name), counter(name, DECODERS));
     let check = |error: Diagnostic| {
         let has_place = places.iter().any(|place| error.message.contains(place));
-        assert!(error.source == name && (has_place || error.location.is_some()), "{error}");
+        let has_name = error.source == name || error.message.contains(name);
+        assert!(has_name && (has_place || error.location.is_some()), "{error}");
     };
     (start..=whole.len()).filter_map(|end| count(&whole[..end]).map_err(check).ok()).collect()
 }

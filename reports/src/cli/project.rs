@@ -17,7 +17,7 @@ pub struct ProjectArgs {
     #[arg(long, value_name = "PATH", help_heading = heading::JOB, hide_short_help = true)]
     pub catalog: Vec<String>,
     /// Set the placeholder ${NAME}, overriding the environment; may be repeated
-    #[arg(long = "var", alias = "vars", value_name = "NAME=VALUE", value_parser = variable)]
+    #[arg(long = "var", value_name = "NAME=VALUE", value_parser = variable)]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub vars: Vec<(String, String)>,
     /// Leave a file or folder out of the project; may be repeated

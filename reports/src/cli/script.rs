@@ -36,11 +36,11 @@ pub struct ScriptArgs {
     /// or of Kafka's console consumer. Tables without a file get generated rows. In a Flux file,
     /// TABLE is a Kafka spout. For a jar or a command it is a topic, and each line of any other
     /// file is a value.
-    #[arg(long = "input", alias = "samples", value_name = "TABLE=FILE", value_parser = input)]
+    #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
     /// Expect a sink's final rows, as JSON lines or `none`; may be repeated
-    #[arg(long = "expect", alias = "expected", value_name = "SINK=FILE", value_parser = input)]
+    #[arg(long = "expect", value_name = "SINK=FILE", value_parser = input)]
     #[arg(help_heading = heading::VERDICT)]
     pub expected: Vec<(String, PathBuf)>,
     /// State what holds for all records of a table; may be repeated
@@ -48,7 +48,7 @@ pub struct ScriptArgs {
     /// Write 'TABLE: never deleted', 'TABLE: at most 20s late' or 'TABLE: equal id are equal rows'
     /// (rows with the same id are identical; list any columns). A fact that a sample contradicts is
     /// an error.
-    #[arg(long = "fact", alias = "facts", value_name = "FACT")]
+    #[arg(long = "fact", value_name = "FACT")]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub facts: Vec<String>,
     /// Flink release to simulate; any 1.x behaves like 1.20, and any 2.x like 2.3
@@ -57,7 +57,7 @@ pub struct ScriptArgs {
     pub flink_version: Option<String>,
     /// Take checkpoints, restarts, heartbeats and state from Flink's config.yaml or
     /// flink-conf.yaml, or from the folder that has it
-    #[arg(long, alias = "config", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub flink_config: Option<PathBuf>,
     /// Accept a hazard, e.g. ttl, or ttl:SINK in one sink; may be repeated

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::FromArgMatches;
 use stormglass_format::scenario::{Override, SourceText, folder_of};
-use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
+use stormglass_format::secrets::{Secrets, hide_arguments, hide_value, hide_variable};
 use stormglass_harness::command::options::Options;
 use stormglass_harness::command::project_file::JOB_IDS;
 use stormglass_harness::exit::CommandError;
@@ -51,6 +51,11 @@ pub(super) fn hide(mut options: Options) -> Result<Options, CommandError> {
         if given.definition.is_last_set() {
             let words = Vec::from_iter(given.values.iter().map(String::as_str));
             given.values = hide_arguments("jar.arguments", &words, &mut Secrets::default());
+        } else if given.definition.get_long() == Some("env") {
+            for pair in &mut given.values {
+                let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+                *pair = format!("{name}={}", hide_variable(name, value, &mut Secrets::default()));
+            }
         } else if matches!(given.definition.get_long(), Some("set" | "against")) {
             // Converting a setting to an `Override` and back hides a secret value.
             given.values = given.values.iter().map(|text| Override::from(text).into()).collect();

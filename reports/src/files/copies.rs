@@ -1,14 +1,19 @@
 //! The copies of input files that a case keeps, so that it runs wherever it is moved.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_inputs::file::InputFile;
+use stormglass_inputs::file::csv::NO_NAMES;
+use stormglass_inputs::file::{InputFile, is_csv};
+use stormglass_inputs::records::split_headers;
 use stormglass_samples::DECODERS;
 use stormglass_studies::failure::case::{Case, Lines};
 use stormglass_topologies::Registry;
 
 use super::Files;
+use crate::text::words::plural;
 
 /// Size of the largest file that a case copies. Of a larger one, it has only the digest.
 const MAX_BYTES: usize = 1 << 20;
@@ -39,11 +44,58 @@ pub(crate) fn copy(files: &Files, name: &str, lines: Option<usize>) -> Option<Li
     (is_regular.then(|| files.load(name))?.ok()?.reader)(MAX_BYTES + 1, &mut bytes).ok()?;
     let kept = bytes.split_inclusive(|byte| *byte == b'\n').take(lines.unwrap_or(usize::MAX));
     bytes.truncate(kept.map(<[u8]>::len).sum());
-    match str::from_utf8(&bytes) {
-        _ if bytes.len() > MAX_BYTES => None,
-        Ok(text) if !text.starts_with(BINARY) => Some(Lines(text.into())),
-        _ => Some(Lines(format!("{BINARY}{}", BASE64.encode(bytes)))),
+    (bytes.len() <= MAX_BYTES).then(|| of_bytes(&bytes))
+}
+
+fn of_bytes(bytes: &[u8]) -> Lines {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.starts_with(BINARY) => Lines(text.into()),
+        _ => Lines(format!("{BINARY}{}", BASE64.encode(bytes))),
     }
+}
+
+/// Returns the copy of an input file without the headers of its records, and their names.
+fn without_headers(scenario: &Scenario, name: &str, copy: &Lines) -> (Lines, BTreeSet<String>) {
+    let topics = scenario.script_topics();
+    let topic = topics.iter().find(|(_, input)| input.source.file() == Some(name));
+    let table = topic.map(|(table, _)| *table);
+    match open(copy).ok().and_then(|file| split_headers(name, table, file)) {
+        Some((bytes, names)) if !names.is_empty() => (of_bytes(&bytes), names),
+        _ => (copy.clone(), BTreeSet::new()),
+    }
+}
+
+/// Whether a copy has the same records as today's file, or either is missing.
+pub(crate) fn is_current(case: &Case, scenario: &Scenario, files: &Files, name: &str) -> bool {
+    let records = |copy: &Lines| without_headers(scenario, name, copy).0;
+    let both = case.files.get(name).zip(copy(files, name, None));
+    both.is_none_or(|(recorded, today)| records(recorded) == records(&today))
+}
+
+/// Describes the user's data in a case.
+pub(crate) fn describe(case: &Case, scenario: &Scenario) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, copy) in &case.files {
+        let (_, headers) = without_headers(scenario, name, copy);
+        lines.push(if copy.starts_with(BINARY) {
+            format!("a copy of {name}{}", with_headers(headers))
+        } else {
+            let count = plural(copy.lines().count() as u64, "line");
+            format!("{count} of {name}{}", with_headers(headers))
+        });
+    }
+    if case.answers.is_some() {
+        lines.push("the tuples and logs of its spouts, bolts and functions".into());
+    }
+    lines
+}
+
+/// Returns the end of a phrase about records with these headers.
+pub(crate) fn with_headers(names: BTreeSet<String>) -> String {
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(", with the headers {}", Vec::from_iter(names).join(", "))
 }
 
 /// Returns the input files of a scenario, each with its limit of records.
@@ -76,6 +128,40 @@ pub(crate) fn add_to(case: &mut Case, scenario: &Scenario, files: &Files, regist
         let cut_files = Files::Copies(cut.files.clone().into(), Box::new(files.clone()));
         if cut.setup(registry, &|name| cut_files.load(name)).is_ok() {
             *case = cut;
+        }
+    }
+    for (name, _) in inputs(scenario).filter(|(name, _)| !reads_headers(scenario, name)) {
+        let Some(copy) = case.files.get_mut(name) else { continue };
+        let (reduced, headers) = without_headers(scenario, name, copy);
+        if !headers.is_empty() {
+            *copy = reduced;
+            case.omitted_headers.insert(name.clone(), Vec::from_iter(headers));
+        }
+    }
+}
+
+/// Whether a job can read the headers in one of its input files. Other code than a script can.
+pub(crate) fn reads_headers(scenario: &Scenario, name: &str) -> bool {
+    let Some(script) = scenario.origin.script() else { return true };
+    let mut topics = scenario.script_topics().into_iter();
+    topics.any(|(table, input)| input.source.file() == Some(name) && script.reads_headers(table))
+}
+
+/// Applies [`Case::matches_by_position`]: replaces each refused header by one without names.
+pub(crate) fn match_by_position(case: &mut Case, registry: &Registry) {
+    let has_csv = case.files.keys().any(|name| is_csv(name));
+    if case.matches_by_position.take() != Some(true) || !has_csv {
+        return;
+    }
+    for _ in 0..case.files.len() {
+        let files = Files::of_case(case);
+        let Err(problem) = case.setup(registry, &|name| files.load(name)) else { return };
+        let is_in_header = problem.location.is_some_and(|place| place.line == 1);
+        if is_in_header
+            && let Some(copy) = case.files.get_mut(&problem.source)
+            && let Some((_, rows)) = copy.split_once('\n')
+        {
+            *copy = Lines(format!("{NO_NAMES}\n{rows}"));
         }
     }
 }

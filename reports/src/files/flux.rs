@@ -6,10 +6,10 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{
     ComponentRole, InputSource, Override, Scenario, default_faults, folder_of,
 };
+use stormglass_inputs::file::Loader;
 use stormglass_inputs::records::measure;
 use stormglass_multilang_jobs::flux::{FluxFiles, FluxTopology};
 
-use super::Files;
 use crate::stderr::note;
 
 /// The settings for which `--filter` and `--env-filter` stand.
@@ -22,6 +22,7 @@ pub(super) fn implied_scenario(
     file: &str,
     settings: &[Override],
     read: &dyn Fn(&str) -> Result<String, Diagnostic>,
+    load: &Loader<'_>,
 ) -> Result<Scenario, Diagnostic> {
     let value =
         |key| settings.iter().rfind(|given| given.key() == key).map(Override::written_value);
@@ -47,12 +48,11 @@ pub(super) fn implied_scenario(
     let mut overrides = Vec::from_iter(overrides);
     let mut scenario = Scenario::from_tree(keys.clone(), file, &overrides)?;
     // A dump can name more partitions than its spout has tasks.
-    let files = Files::next_to(file);
     for (id, _) in flux.components.iter().filter(|(_, part)| part.kind == ComponentRole::KafkaSpout)
     {
         let topic = scenario.topic_of(id);
         if let Some(name) = topic.source.file().filter(|name| folder_of(file).join(name).is_file())
-            && let Some(count) = measure(name, None, &|name| files.load(name)).partitions
+            && let Some(count) = measure(name, None, load).partitions
             && count > topic.partitions
         {
             let setting = Override::at(&["topics", id, "partitions"], u64::from(count));

@@ -338,7 +338,8 @@ impl JobKind for ClusterKind {
         job: Option<&Options>,
         options: &Options,
     ) -> Result<Box<dyn Case>> {
-        let case = RecordedCase::from_json(&file.text, &file.source)?;
+        let mut case = RecordedCase::from_json(&file.text, &file.source)?;
+        files::copies::match_by_position(&mut case, &self.context(options).registry);
         let Some(job) = job else {
             return Ok(Box::new(SavedCase::recorded(self.context(options), case, &file.source)));
         };

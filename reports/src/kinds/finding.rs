@@ -112,6 +112,10 @@ impl Case for FindingCase {
         true
     }
 
+    fn stored_data(&self) -> Vec<String> {
+        vec!["the records that `explain` shows, which can be from your samples".into()]
+    }
+
     fn shrink(&self, _: &CaseFile, _: ShrinkBudget, _: OnProgress<'_>) -> Result<Box<dyn Run>> {
         Err(NO_CLUSTER.into())
     }

@@ -27,9 +27,10 @@ use crate::testing::Simulation;
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/tests/files");
 const NOTICE: &str = "Option --property is deprecated and will be removed in a future version.
 [2026-01-31 10:00:00,000] WARN Error while fetching metadata: {orders=LEADER_NOT_AVAILABLE}\n";
-const SCRIPT: &str = "CREATE TABLE t (id INT) WITH ('connector' = 'kafka', 'topic' = 't',
+const SCRIPT: &str = "CREATE TABLE t (id INT, headers MAP<STRING, BYTES> METADATA VIRTUAL)
+    WITH ('connector' = 'kafka', 'topic' = 't',
     'scan.startup.mode' = 'earliest-offset', 'format' = 'json');
-    CREATE TABLE o WITH ('connector' = 'print') AS SELECT * FROM t;";
+    CREATE TABLE o WITH ('connector' = 'print') AS SELECT id FROM t;";
 const SCENARIO: &str = "name = 'job'\ntopology.name = 'word-count'\ninput.rate = '9/s'";
 const FLUX: &str = "name: job
 spouts: [{ id: t, className: org.apache.storm.kafka.spout.KafkaSpout }]

@@ -10,6 +10,7 @@ use crate::executable::{EXECUTABLE, Folder};
 use crate::subprocesses::{self, COUNT, PASS, RELIABLE, assert_says};
 
 mod limits;
+mod old_files;
 pub(crate) mod table;
 
 fn row<'a>(kind: &'a str, folder: &'a str, job: &'a str, project_file: &'a str) -> Row<'a> {

@@ -2,7 +2,8 @@
 //! replayed. `stormglass-generators` creates them.
 
 use stormglass_api::planted::BuggifyPoint;
-use stormglass_sim::settings::{SettingsValue, settings};
+use stormglass_runner::stored::Format;
+use stormglass_sim::settings::settings;
 use stormglass_sim::time::{Instant, Span};
 pub use stormglass_sim::units::Seed;
 use stormglass_sim::units::Text;
@@ -12,14 +13,12 @@ use crate::problem::Diagnostic;
 use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
 use crate::units::Drawn;
 
-/// Version of the plan format that this build reads and writes.
-pub const VERSION: u32 = 1;
-
 /// The faults of one run.
 #[settings(no_schema)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Format version; see [`VERSION`].
+    /// Version of the format.
+    #[setting(default = 1)]
     pub version: u32,
     /// Name of the scenario for which the plan was generated.
     pub scenario: String,
@@ -172,7 +171,8 @@ impl Plan {
     /// Creates a plan without faults or operations.
     pub fn new(scenario: &str, seed: u64) -> Plan {
         let (operations, buggify_points, faults, forks) = Default::default();
-        let (version, scenario) = (VERSION, scenario.to_string());
+        let version = Format::FaultPlan.version();
+        let scenario = scenario.to_string();
         Plan { version, scenario, seed, operations, buggify_points, faults, forks, trial: None }
     }
 
@@ -207,6 +207,23 @@ impl Plan {
         plan
     }
 
+    /// Returns a plan with the same input, but other delays, and its timed triggers later by
+    /// `shift`. `number` tells such plans apart. It is meant to run [unresolved](Self::unresolved).
+    #[must_use]
+    pub fn nearby(&self, number: u64, shift: Span) -> Plan {
+        let mut plan = self.clone();
+        // The trunk of a trial has no forks.
+        let at = self.trial.map_or(Instant::ZERO, |trial| trial.start);
+        plan.forks.push(Fork { at, n: number });
+        plan.forks.sort_unstable();
+        for fault in &mut plan.faults {
+            if let Trigger::At(at) = &mut fault.trigger {
+                *at += shift;
+            }
+        }
+        plan
+    }
+
     /// Returns the faults that fired in a run, each pinned to its resolved time and process. The
     /// result can be applied to a run with different events.
     #[must_use]
@@ -228,20 +245,14 @@ impl Plan {
     /// Parses the output of [`Plan::to_json`], possibly edited by hand.
     ///
     /// # Errors
-    /// If the text is not a plan, or has another version.
+    /// If the text is not a plan, or has a newer version.
     pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Diagnostic> {
         if !json.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source_name, "this is not a plan: it is not JSON");
             return Err(problem.help("`run --dry-run --json` writes the plan of a scenario"));
         }
+        Format::FaultPlan.version_of_json(json).map_err(|why| Diagnostic::new(source_name, why))?;
         let tree = json::parse(json).map_err(|error| json::diagnostic(json, source_name, error))?;
-        if let Some(version) = tree.find("version")
-            && u32::read(version) != Ok(VERSION)
-        {
-            let message = format!("the plan has version {version}, this build reads {VERSION}");
-            let help = "run its scenario and seed again to write a plan of this version";
-            return Err(Diagnostic::new(source_name, message).help(help));
-        }
         json::read(&tree, json, source_name)
     }
 }

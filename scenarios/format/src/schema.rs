@@ -10,6 +10,7 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value as Json, json};
+use stormglass_runner::stored::{Format, VERSION_KEY};
 use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
 
@@ -18,7 +19,14 @@ use crate::scenario::{ClusterSettings, InputSource, Profile, Scenario, ServiceSp
 
 /// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
 pub fn scenario_schema(registry: &Registry) -> Json {
-    let mut schema = Schema::try_from(annotated_schema(registry)).expect("it is an object");
+    let mut schema = annotated_schema(registry);
+    schema["properties"][VERSION_KEY] = json!({
+        "description": "Version of the file's format. A release that does not know it says so.",
+        "type": "integer",
+        "minimum": 1,
+        "maximum": Format::Scenario.version(),
+    });
+    let mut schema = Schema::try_from(schema).expect("it is an object");
     RecursiveTransform(remove_annotations).transform(&mut schema);
     schema.to_value()
 }

@@ -8,7 +8,9 @@ use std::ops::Range;
 
 pub use stormglass_external::Secrets;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
-use stormglass_sql_plan::{is_secret_name, may_have_secret, redact_secrets, secrets_in_value};
+use stormglass_sql_plan::{
+    is_secret_name, is_secret_variable, may_have_secret, redact_secrets, secrets_in_value,
+};
 
 use crate::problem::Diagnostic;
 
@@ -18,6 +20,19 @@ pub fn hide_value(name: &str, value: &str, secrets: &mut Secrets) -> String {
     match is_secret_name(name) {
         true => secrets.hide(name, value),
         false => hide_parts(name, value, secrets),
+    }
+}
+
+/// The passwords of examples and of containers for development, which are no secrets.
+pub const DUMMY_PASSWORDS: [&str; 9] =
+    ["admin", "any", "app", "dummy", "password", "postgres", "root", "secret", "test"];
+
+/// As [`hide_value`], for a variable in the environment of an application.
+pub fn hide_variable(name: &str, value: &str, secrets: &mut Secrets) -> String {
+    if is_secret_variable(name) && !DUMMY_PASSWORDS.contains(&value) {
+        secrets.hide(name, value)
+    } else {
+        hide_parts(name, value, secrets)
     }
 }
 
@@ -70,13 +85,15 @@ fn free_keys<'a>(path: &'a [&'a str]) -> Option<(&'a [&'a str], &'a [&'a str])> 
 pub(crate) fn hide_in_tree(path: &[&str], node: &mut TreeNode, secrets: &mut Secrets) {
     let free = free_keys(path).map(|(name, keys)| (name.join("."), keys.join(".")));
     let is_sql = matches!(path, ["scripts", _] | [.., "topology" | "upgrade", "sql"]);
+    let is_secret =
+        if matches!(path, [.., "env", _]) { is_secret_variable } else { is_secret_name };
     match (&mut node.tree, free) {
         (SettingsTree::Table(entries), _) => {
             for entry in entries {
                 hide_in_tree(&[path, &[entry.key.as_str()]].concat(), &mut entry.value, secrets);
             }
         }
-        (SettingsTree::List(items), Some((name, key))) if !is_secret_name(&key) => {
+        (SettingsTree::List(items), Some((name, key))) if !is_secret(&key) => {
             let words = Vec::from_iter(items.iter().map(|item| item.as_text().unwrap_or_default()));
             let hidden = hide_arguments(&name, &words, secrets);
             for (item, word) in items.iter_mut().zip(hidden) {
@@ -92,11 +109,11 @@ pub(crate) fn hide_in_tree(path: &[&str], node: &mut TreeNode, secrets: &mut Sec
         (SettingsTree::Text(text), _) if is_sql => *text = redact_secrets(text),
         // Keep JSON values, such as a null from YAML.
         (SettingsTree::Text(text), Some(_)) if is_json(text) => {}
-        (SettingsTree::Text(text), Some((name, key))) if is_secret_name(&key) => {
+        (SettingsTree::Text(text), Some((name, key))) if is_secret(&key) => {
             *text = secrets.hide(&name, text);
         }
         (SettingsTree::Text(text), Some((name, _))) => *text = hide_parts(&name, text, secrets),
-        (SettingsTree::Whole(number), Some((name, key))) if is_secret_name(&key) => {
+        (SettingsTree::Whole(number), Some((name, key))) if is_secret(&key) => {
             node.tree = SettingsTree::Text(secrets.hide_number(&name, *number));
         }
         _ => {}

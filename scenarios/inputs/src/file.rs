@@ -15,6 +15,7 @@ use crate::decoding::{Decoders, MAX_SAMPLE_BYTES, too_large};
 pub mod csv;
 pub(crate) mod fields;
 pub(crate) mod jsonl;
+pub(crate) mod tool_output;
 pub(crate) mod whole_record;
 
 pub use jsonl::LineFormat;

@@ -7,9 +7,8 @@
 use serde_json::{Map, Value};
 
 use crate::signature::Signature;
+use crate::stored::{Format, VERSION_KEY, keys_of};
 
-/// Version of the format that this build reads and writes.
-const VERSION: u64 = 1;
 /// Name and version of Stormglass, as files record them.
 pub const NAME_AND_VERSION: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
 
@@ -30,7 +29,7 @@ pub struct CaseHeader {
     pub verdict: String,
     /// The invariant of the failure that the case is about, if any.
     pub invariant: Option<String>,
-    /// The component of that failure's signature; `None` if it is empty, and in older cases.
+    /// The component of that failure's signature; `None` if it is empty or unknown.
     pub component: Option<String>,
 }
 
@@ -72,38 +71,45 @@ impl CaseHeader {
         let lines: String =
             keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
         let after_brace = &input.trim_end()[1..];
-        format!("{{\n  \"version\": {VERSION},{lines}{after_brace}\n")
+        let version = Format::Case.version();
+        format!("{{\n  \"{VERSION_KEY}\": {version},{lines}{after_brace}\n")
     }
 
-    /// Parses a case file, and returns its header and the remaining keys.
+    /// Parses a case of today's version, and returns its header and the remaining keys.
     ///
     /// # Errors
-    /// If the text is not a case file, or has an unsupported version.
+    /// If the text is not a case file.
     pub fn from_json(text: &str) -> Result<(CaseHeader, Map<String, Value>), String> {
         let mut keys: Map<String, Value> =
             serde_json::from_str(text).map_err(|error| format!("this is not a case: {error}"))?;
-        match keys.remove("version") {
-            Some(version) if version == VERSION => {}
-            Some(version) => {
-                return Err(format!(
-                    "the case has version {version}, this build reads {VERSION}\nhelp: run its \
-                     seed again to write a case of this version"
-                ));
-            }
-            None => return Err("this is not a case: it has no `version`".to_string()),
+        if !keys.contains_key("verdict") {
+            return Err("this is not a case: it has no `verdict`".to_string());
         }
-        // Older cases have no `kind` key. They are recognised by one of these keys, or else are
-        // scenarios.
-        let older_kind = ["protocol", "finding"].into_iter().find(|key| keys.contains_key(*key));
+        keys.remove(VERSION_KEY);
         let mut optional = |key: &str| {
             let value = keys.remove(key).unwrap_or_default();
             serde_json::from_value::<Option<String>>(value)
                 .map_err(|error| format!("`{key}`: {error}"))
         };
-        let kind = optional("kind")?.unwrap_or(older_kind.unwrap_or("scenario").into());
-        let (invariant, component) = (optional("invariant")?, optional("component")?);
+        let invariant = optional("invariant")?;
+        let component = optional("component")?;
         let mut text = |key| optional(key)?.ok_or(format!("`{key}` is missing"));
-        let (program, digest, verdict) = (text("program")?, text("digest")?, text("verdict")?);
+        let kind = text("kind")?;
+        let program = text("program")?;
+        let digest = text("digest")?;
+        let verdict = text("verdict")?;
         Ok((CaseHeader { kind, program, digest, verdict, invariant, component }, keys))
     }
+}
+
+/// Returns the `text` of a case file with one key set, and everything else unchanged.
+pub fn with_key(text: &str, key: &str, value: &Value) -> String {
+    let keys = keys_of(text);
+    let Some(old) = keys.get(key).map(|old| old.get()) else {
+        let body = text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
+        return format!("{body},\n  \"{key}\": {value}\n}}\n");
+    };
+    // `old` borrows from `text`, so the difference of their addresses is its offset.
+    let start = old.as_ptr().addr() - text.as_ptr().addr();
+    [&text[..start], &value.to_string(), &text[start + old.len()..]].concat()
 }

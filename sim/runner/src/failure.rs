@@ -9,9 +9,9 @@
 
 use stormglass_sim::time::{Instant, Span};
 
+use self::likelihood::ForkResults;
 use crate::case::ProtocolCase;
 use crate::fault::{FaultKind, ProtocolFault};
-use crate::likelihood::{self, ForkResults};
 use crate::outcome::{FailureEvidence, ProtocolOutcome};
 use crate::parallel::Next;
 use crate::run::{RunMode, Runner};
@@ -20,6 +20,7 @@ use crate::signature::Signature;
 use crate::trial::{Failure, ForkableRun};
 
 pub mod causal_history;
+pub mod likelihood;
 pub mod repeat;
 
 /// Number of forks with which a simpler case is tried. Any change shifts all later events, so a

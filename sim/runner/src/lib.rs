@@ -10,9 +10,9 @@
 //! - A [`run`] injects each [`fault`] of a [`case`], and produces an [`outcome`] and a [`trace`].
 //! - [`failure`] shrinks and forks a failed run, selects its causes, and detects nondeterminism.
 //! - Shared with the stream engine: the [`trial`] traits, [`parallel`] runs, the search for a
-//!   smaller input ([`shrink`]), the [`likelihood`] of a failure over time, its [`signature`], the
-//!   [`case_header`] of a saved run, the [`verdict`], the [`difference`] between row sets, and the
-//!   capture of [`panics`].
+//!   smaller input ([`shrink`]), the [`signature`] of a failure, the [`case_header`] of a saved
+//!   run, the versions of [`stored`] files, the [`verdict`], the [`difference`] between row sets,
+//!   and the capture of [`panics`].
 
 #![warn(missing_docs)]
 // The lint cannot be allowed for a smaller scope than the crate.
@@ -25,7 +25,6 @@ pub mod disk;
 pub mod failure;
 pub mod fault;
 pub mod host;
-pub mod likelihood;
 pub mod linearizability;
 pub mod outcome;
 pub mod panics;
@@ -34,6 +33,7 @@ pub mod record_log;
 pub mod run;
 pub mod shrink;
 pub mod signature;
+pub mod stored;
 pub mod system;
 pub mod trace;
 pub mod trial;

@@ -432,10 +432,10 @@ fn engine_crates(tree: &[Source]) -> Vec<String> {
 }
 
 fn vocabulary(tree: &[Source]) -> Vec<String> {
-    // `sorted` is not part of the node interface, but it holds only plain collections that do not
-    // depend on the simulator.
-    const VOCABULARY: [&str; 7] =
-        ["node", "time", "hash", "payload", "units", "settings", "sorted"];
+    // `sorted` and `limits` are not part of the node interface, but they hold only plain
+    // collections and constants that do not depend on the simulator.
+    const VOCABULARY: [&str; 8] =
+        ["node", "time", "hash", "payload", "units", "settings", "sorted", "limits"];
     let engine =
         tree.iter().filter(|source| source.top_folder() == "engine" && source.is_product());
     engine

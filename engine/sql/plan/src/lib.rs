@@ -42,7 +42,7 @@ pub use crate::physical::facts::PlannedJob;
 pub use crate::scenario_query::SqlPlan;
 pub use crate::script::{
     Explanation, HINTS, Script, ScriptError, ScriptOptions, ScriptOutput, ScriptPhase,
-    is_secret_name, may_have_secret, redact_secrets, secrets_in_value,
+    is_secret_name, is_secret_variable, may_have_secret, redact_secrets, secrets_in_value,
 };
 pub use crate::settings::{
     AppliedOption, FlinkVersion, IgnoredInput, NoteTopic, OptionReader, SCRIPT_EPOCH, ScriptNote,

@@ -17,7 +17,9 @@ use stormglass_sql_syntax::{Ident, OnConflict, SqlResult};
 
 pub use self::reader::HINTS;
 use self::reader::{Refusal, ScriptReader};
-pub use self::secrets::{is_secret_name, may_have_secret, redact_secrets, secrets_in_value};
+pub use self::secrets::{
+    is_secret_name, is_secret_variable, may_have_secret, redact_secrets, secrets_in_value,
+};
 use crate::built_in;
 use crate::create_table::TopicFormats;
 use crate::create_table::datagen::generator_rows;

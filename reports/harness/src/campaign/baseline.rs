@@ -6,13 +6,16 @@
 
 use std::path::{Path, PathBuf};
 
+use stormglass_runner::stored::{self, Format};
 use stormglass_runner::verdict::Verdict;
 
+use self::text::{HEADER, entry};
 use super::args::ReportArgs;
 use super::folder::CommandEnd;
 use super::results::JobResults;
 use super::tally::Tally;
 use crate::command::guard::{self, FileKind};
+use crate::command::job_id::project_root;
 use crate::command::job_reference::{JobReference, relative};
 use crate::exit::CommandError;
 use crate::output::{self, Unwritable, UpdateLock};
@@ -20,11 +23,8 @@ use crate::stderr::note;
 
 #[cfg(test)]
 mod tests;
+pub(crate) mod text;
 
-const VERSION: u32 = 2;
-/// The start of the first line. Version 1 has no such line.
-const VERSION_LINE: &str = "# version ";
-const HEADER: &str = "# Known failures, as JOB: SIGNATURE. Only other failures fail a campaign.";
 /// The prefix of a job that is known only by its name.
 const BY_NAME: &str = "**/";
 
@@ -39,61 +39,19 @@ pub(super) struct Baseline {
     jobs: Vec<Vec<String>>,
 }
 
-/// Returns a line without its comment.
-fn entry(line: &str) -> &str {
-    if line.starts_with('#') { "" } else { line.split(" # ").next().unwrap_or(line).trim() }
-}
-
 /// Returns the signature in a line, if the line is about the job with these `names`.
 fn signature<'a>(line: &'a str, names: &[String]) -> Option<&'a str> {
     names.iter().find_map(|name| entry(line).strip_prefix(name)?.strip_prefix(": "))
 }
 
-/// Converts version 1, which knows a job only by its name, to version 2.
-fn from_version_1(text: &str) -> String {
-    let mut converted = String::from("# version 2\n");
-    for line in text.lines().filter(|line| *line != "# version 1") {
-        let is_entry = !line.starts_with('#') && !entry(line).is_empty();
-        converted += &if is_entry { format!("**/{}\n", line.trim()) } else { format!("{line}\n") };
-    }
-    converted
-}
-
-/// Whether a text is a baseline. One that is written by hand can lack the header, and YAML and JSON
-/// also have lines with a colon.
-pub(crate) fn is_baseline(path: &Path, text: &str) -> bool {
-    let is_failure = |entry: &str| {
-        let invariant = entry.split_once(": ").and_then(|(_, rest)| rest.split(' ').next());
-        invariant.is_some_and(|name| name.chars().all(|c| c.is_alphanumeric() || "-_".contains(c)))
-    };
-    let mut entries = text.lines().map(entry).filter(|entry| !entry.is_empty());
-    let extension = path.extension().unwrap_or_default();
-    let is_configuration = ["toml", "yaml", "yml", "flux"].iter().any(|known| extension == *known);
-    text.contains(HEADER)
-        || !is_configuration && (text.starts_with(VERSION_LINE) || entries.all(is_failure))
-}
-
 /// Returns the text of a baseline in today's version. A missing file has no failures.
 fn read_text(path: &Path) -> Result<String, String> {
     if !path.exists() {
-        return Ok(format!("{VERSION_LINE}{VERSION}\n{HEADER}\n"));
+        return Ok(format!("{}{HEADER}\n", Format::Baseline.version_line()));
     }
     let text = output::read(path)?;
-    let stated = text.strip_prefix(VERSION_LINE).and_then(|rest| rest.lines().next());
-    let version = match stated.unwrap_or("1").trim().parse() {
-        Ok(version @ 1..=VERSION) => version,
-        Ok(version @ 1..) => {
-            return Err(format!(
-                "{}: it was written by a newer Stormglass: it has version {version}, and this one \
-                 reads up to {VERSION}\nhelp: upgrade Stormglass",
-                path.display()
-            ));
-        }
-        _ => {
-            let help = format!("write `{VERSION_LINE}{VERSION}`");
-            return Err(format!("{}: its version is invalid\nhelp: {help}", path.display()));
-        }
-    };
+    let migrated = stored::migrate_baseline(&text);
+    let migrated = migrated.map_err(|why| format!("{}: {why}", path.display()))?;
     for (number, line) in (1..).zip(text.lines().map(entry)) {
         if !line.is_empty() && !line.contains(": ") {
             let help = "write JOB: SIGNATURE, as --update-baseline does";
@@ -101,7 +59,7 @@ fn read_text(path: &Path) -> Result<String, String> {
             return Err(format!("{place}: `{line}` is not a failure\nhelp: {help}"));
         }
     }
-    Ok(if version == 1 { from_version_1(&text) } else { text })
+    Ok(migrated)
 }
 
 impl Baseline {
@@ -151,9 +109,13 @@ impl Baseline {
             return vec![identity];
         }
         let other = campaign.iter().find(|other| other.name == job.name && other.id != job.id);
-        let project = if identity.starts_with("../") { "".as_ref() } else { folder };
+        // A baseline far outside the job's folders belongs to the project of the working directory.
+        let project = match identity.split('/').take_while(|part| *part == "..").count() {
+            levels @ ..=2 => folder.join("../".repeat(levels)),
+            _ => project_root(),
+        };
         let other = other.map(|other| other.id.in_folder("".as_ref()));
-        let Some(other) = other.or_else(|| job.id.namesake_below(project)) else {
+        let Some(other) = other.or_else(|| job.id.namesake_below(&project)) else {
             return vec![identity, by_name];
         };
         note!(

@@ -13,12 +13,11 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use stormglass_runner::stored::Format;
 
 use crate::exit::CommandError;
 use crate::output::{self, Unwritable};
 
-/// Version of the folder format that this build writes and reads.
-pub const VERSION: u32 = 1;
 const ROWS_FILE: &str = "rows.jsonl";
 const END_FILE: &str = "end.json";
 const LOCK_FILE: &str = ".lock";
@@ -30,8 +29,6 @@ pub trait Manifest: Serialize + DeserializeOwned {
     /// `campaign` or `sweep`; also the stem of the manifest's file name.
     const KIND: &'static str;
 
-    /// Returns the format version; see [`VERSION`].
-    fn version(&self) -> u32;
     /// Describes the difference that prevents resuming this folder with the parameters `other`, if
     /// any.
     fn resume_conflict(&self, other: &Self) -> Option<String>;
@@ -39,7 +36,7 @@ pub trait Manifest: Serialize + DeserializeOwned {
     /// Reads the manifest of a folder.
     ///
     /// # Errors
-    /// If the manifest is missing, malformed, or has another version.
+    /// If the manifest is missing, malformed, or has a newer version.
     fn read(folder: &Path) -> Result<Self, CommandError> {
         if folder.is_file() {
             let help = "name the run folders, as written by --out or --resume";
@@ -48,12 +45,10 @@ pub trait Manifest: Serialize + DeserializeOwned {
         let path = folder.join(manifest_file_name::<Self>());
         let problem =
             |message: String| CommandError::from(format!("{}: {message}", path.display()));
-        let manifest: Self = serde_json::from_str(&output::read(&path)?)
-            .map_err(|error| problem(format!("not the manifest of a {}: {error}", Self::KIND)))?;
-        match manifest.version() {
-            VERSION => Ok(manifest),
-            other => Err(problem(format!("it has version {other}, this build reads {VERSION}"))),
-        }
+        let text = output::read(&path)?;
+        Format::RunFolder.version_of_json(&text).map_err(problem)?;
+        serde_json::from_str(&text)
+            .map_err(|error| problem(format!("not the manifest of a {}: {error}", Self::KIND)))
     }
 }
 

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use stormglass_runner::stored::Format;
 
-use super::folder::{Manifest, VERSION};
+use super::folder::Manifest;
 use crate::case_file::BUILD;
 use crate::report::obligation::Policy;
 
@@ -16,6 +17,7 @@ mod tests;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CampaignManifest {
+    #[serde(default)]
     pub(super) version: u32,
     /// Name, version and fingerprint of the Stormglass build that ran the campaign.
     pub(super) program: String,
@@ -69,7 +71,7 @@ impl CampaignManifest {
         bugs.sort_unstable();
         let (program, seeds) = (BUILD.clone(), vec![seeds]);
         CampaignManifest {
-            version: VERSION,
+            version: Format::RunFolder.version(),
             program,
             scenarios,
             bugs,
@@ -121,10 +123,6 @@ fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String>
 
 impl Manifest for CampaignManifest {
     const KIND: &'static str = "campaign";
-
-    fn version(&self) -> u32 {
-        self.version
-    }
 
     fn resume_conflict(&self, other: &Self) -> Option<String> {
         let seeds = |m: &Self| format!("{} (shard {})", m.seeds.join(", "), m.shard);

@@ -10,7 +10,7 @@ use crate::case_file::{self, CaseFile};
 use crate::command::job_reference::JobReference;
 use crate::command::kinds::Kinds;
 use crate::command::options::Options;
-use crate::command::{pin, replay};
+use crate::command::{pin, regression};
 use crate::exit::{CommandError, ExitStatus};
 use crate::job::PinnedResult;
 use crate::progress::StatusLine;
@@ -53,7 +53,9 @@ pub(super) fn run(
         options.given.retain(|given| given.definition.is_global_set());
         let source = file.source.clone();
         let PinnedResult { verdict, reason, signatures, .. } =
-            within(args.seed_timeout, &source, || replay::run_pinned(Ok(file), kinds, &options));
+            within(args.seed_timeout, &source, || {
+                regression::run_pinned(Ok(file), kinds, &options)
+            });
         results.tally.pinned.insert(source, PinnedRun { verdict, reason, signatures });
     }
     if skipped > 0 {

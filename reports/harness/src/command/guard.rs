@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::options::Options;
-use crate::campaign::baseline::is_baseline;
+use crate::campaign::baseline::text::is_baseline;
 use crate::case_file::CaseFile;
 use crate::export::{Export, Format, perfetto};
 use crate::output::{self, STDOUT, is_same_file};

@@ -72,7 +72,7 @@ impl Word {
 
 /// Returns the repository that has the working directory, or else the outermost folder with a
 /// project file, or else the working directory.
-fn project_root() -> PathBuf {
+pub(crate) fn project_root() -> PathBuf {
     let current = real_folder("".as_ref());
     let with = |name| current.ancestors().filter(move |folder| folder.join(name).exists());
     with(".git").next().or(with(PROJECT_FILE).last()).unwrap_or(&current).into()
@@ -174,7 +174,7 @@ impl JobId {
     /// the working directory, also on a file system that ignores case. Otherwise a hash follows.
     pub fn file_stem(&self) -> String {
         // The name of a project in the working directory depends on the spelling of its path.
-        let is_current = |path: &Path| path == "" || path == ".";
+        let is_current = |path: &Path| path.is_empty() || path == ".";
         if self.words.len() == 1 && self.path().is_some_and(is_current) {
             let number = self.number.map(|number| format!("-job-{number}"));
             return format!("project{}", number.unwrap_or_default());
@@ -191,7 +191,7 @@ impl JobId {
     /// Whether the job belongs to the working directory, and no file there can have its name.
     fn owns_name(&self) -> bool {
         let is_here = self.path().is_none_or(|path| {
-            let has_other_name = path.is_dir() && (path != self.name.as_str() || path == "project");
+            let has_other_name = path.is_dir() && path != self.name.as_str();
             path.components().count() == 1 && !has_other_name || is_projects_job(path)
         });
         let is_namesake = |file: &PathBuf| {
@@ -199,7 +199,11 @@ impl JobId {
                 && self.path().is_none_or(|path| !is_same_file(file, path))
                 && has_name(file, &self.name)
         };
-        self.words.len() == 1 && is_here && !own_files("".as_ref(), 0).iter().any(is_namesake)
+        let is_reserved = self.name == "project" || self.name.starts_with("project-job-");
+        self.words.len() == 1
+            && is_here
+            && !is_reserved
+            && !own_files("".as_ref(), 0).iter().any(is_namesake)
     }
 
     /// Returns a job of the same kind and name in or below `folder`, other than this one.

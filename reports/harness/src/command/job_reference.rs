@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::{Value, json};
+use stormglass_runner::case_header::with_key;
 
 use super::job_id::JobId;
 use super::options::{GivenOption, Options, describes_job, find_command};
@@ -227,7 +228,7 @@ impl JobReference {
         for argument in reference.arguments.iter_mut().filter(|given| given.id() == "vars") {
             argument.values = argument.values.iter().map(|pair| masked(pair, text)).collect();
         }
-        case_file::with_key(text, "job", &reference.to_json(folder))
+        with_key(text, "job", &reference.to_json(folder))
     }
 
     /// Writes the `text` of a case file, with this reference in it.

@@ -34,7 +34,10 @@ impl RunReport<'_> {
             Some(_) if outputs.accept && page.verdict != Verdict::Passed => {
                 note!("note: --accept stores nothing, because the run does not pass");
             }
-            Some(folder) if outputs.accept => store_result = snapshot::store(run, folder),
+            Some(folder) if outputs.accept => {
+                snapshot::check_versions(folder)?;
+                store_result = snapshot::store(run, folder);
+            }
             Some(folder) => snapshot::compare(run, folder, &mut changes)?,
             None => {}
         }

@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use stormglass_runner::case_header::with_key;
 use stormglass_runner::verdict::Verdict;
 
 use super::kinds::{Kinds, OpenedCase};
 use super::options::{GivenOption, Options};
+use super::regression::check_case;
 use crate::case_file::{self, CaseFile};
 use crate::exit::CommandResult;
 use crate::help::heading;
@@ -51,8 +53,9 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let stem = file_name.split('.').next().unwrap_or_default();
     let path = case_file::pinned_path(folder, args.name.as_deref().unwrap_or(stem))?;
 
-    let OpenedCase { case, reference, .. } = kinds.read_case(&file, options)?;
-    let result = case.check_pinned(header)?;
+    let opened = kinds.read_case(&file, options)?;
+    let result = check_case(&file, &opened, kinds, options)?;
+    let OpenedCase { case, reference, .. } = opened;
     if result.verdict == Verdict::Inconclusive {
         let message = format!("it would not work as a regression test: {}", result.reason);
         let help = "pinned faults fire on triggers instead of at fixed times; `replay` runs the \
@@ -62,15 +65,24 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let own_description = file.keys.get("description").and_then(|description| description.as_str());
     let description =
         args.description.as_deref().or(own_description).or(result.description.as_deref());
-    let mut text = case_file::with_key(&file.text, "pinned", &true.into());
+    let mut text = with_key(&file.text, "pinned", &true.into());
     if let Some(description) = description {
-        text = case_file::with_key(&text, "description", &description.into());
+        text = with_key(&text, "description", &description.into());
     }
     reference.write_case(&path, &text)?;
 
     let mut page = Page::new(Verdict::Passed, "pinned", path.display().to_string());
     page.lead.line("proved", describe_proof(header.invariant.as_deref(), &result));
     page.lead.each("bug", description);
+    let data = case.stored_data();
+    if data.is_empty() {
+        page.lead.line("data", "it contains no samples");
+    } else {
+        page.lead.line(
+            "data",
+            format!("before you commit it, note that it contains {}", data.join("; ")),
+        );
+    }
     // The test needs the same `--allow-programs` and `--flink` options as this command.
     let needed =
         options.given.iter().filter(|given| ["allow_programs", "flink"].contains(&given.id()));

@@ -10,8 +10,11 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
 use clap::{Arg, ArgAction, Command};
+use serde::de::DeserializeOwned;
+use stormglass_runner::stored::{Format, VERSION_KEY, migrate_project_key};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode, suggest};
 use toml::Spanned;
+use toml::de::DeTable;
 
 use super::options::{GivenOption, Options, describes_job, find_command};
 use crate::exit::CommandError;
@@ -49,6 +52,37 @@ fn file_of(path: &str) -> Option<PathBuf> {
     file.is_file().then_some(file)
 }
 
+/// Returns `FILE:LINE`. An error does not quote its line, which may hold a secret.
+fn place(source: &str, text: &str, offset: usize) -> String {
+    format!("{source}:{}", text[..offset].split('\n').count())
+}
+
+/// Parses a project file of any version as one of today's.
+///
+/// # Errors
+/// If it is no TOML, has a newer version, or does not fit `T`.
+pub fn parse<T: DeserializeOwned>(text: &str, source: &str) -> Result<T, String> {
+    let located = |error: toml::de::Error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        let message = error.message().replace("a sequence", "a list");
+        format!("{}: {message}", place(source, text, offset))
+    };
+    let mut file = DeTable::parse(text).map_err(located)?;
+    let stated = file.get_mut().remove(VERSION_KEY).map(|version| &text[version.span()]);
+    let version = Format::Project.read_version(stated).map_err(|why| format!("{source}: {why}"))?;
+    for (key, value) in std::mem::take(file.get_mut()) {
+        let name = migrate_project_key(version, key.get_ref());
+        let migrated = Spanned::new(key.span(), name.to_string().into());
+        if file.get_mut().insert(migrated, value).is_some() {
+            let place = place(source, text, key.span().start);
+            return Err(format!(
+                "{place}: `{name}` is set under two names\nhelp: keep only `{name}`"
+            ));
+        }
+    }
+    T::deserialize(toml::Deserializer::from(file)).map_err(located)
+}
+
 /// A parsed project file.
 struct ProjectFile {
     path: PathBuf,
@@ -62,13 +96,10 @@ impl ProjectFile {
     /// Reads the file and checks its keys against the options of `campaign`. `own_keys` are the
     /// keys with which a file defines the job itself; they are skipped here.
     fn read(path: PathBuf, root: &Command, own_keys: &[&str]) -> Result<ProjectFile, String> {
-        let (source, text) = (path.display(), output::read(&path)?);
-        // An error does not quote its line, which may hold a secret.
-        let place = |offset: usize| format!("{source}:{}", text[..offset].split('\n').count());
-        let table: BTreeMap<Spanned<String>, TreeNode> =
-            toml::from_str(&text).map_err(|error| {
-                format!("{}: {}", place(error.span().map_or(0, |span| span.start)), error.message())
-            })?;
+        let text = output::read(&path)?;
+        let source = path.display().to_string();
+        let place = |offset: usize| place(&source, &text, offset);
+        let table: BTreeMap<Spanned<String>, TreeNode> = parse(&text, &source)?;
         let is_own_job = !["job", "program"].iter().any(|key| table.contains_key(*key));
         let own_keys = if is_own_job { own_keys } else { &[] };
         let campaign = root.find_subcommand("campaign").expect("each binary has it");
@@ -80,17 +111,12 @@ impl ProjectFile {
             if own_keys.contains(&key.as_str()) {
                 continue;
             }
-            let canonical_name = campaign.get_arguments().find_map(|argument| {
-                let mut aliases = argument.get_all_aliases().into_iter().flatten();
-                key_of(argument)
-                    .filter(|canonical| canonical == key || aliases.any(|alias| alias == key))
-            });
-            let Some(name) = canonical_name else {
+            if campaign.get_arguments().all(|argument| key_of(argument) != Some(key)) {
                 let keys = campaign.get_arguments().filter_map(key_of).chain(own_keys.to_vec());
                 let help = suggest(key, Vec::from_iter(keys), "keys");
                 return Err(format!("{}: unknown key `{key}`\nhelp: {help}", place(offset)));
-            };
-            options.push((name.to_string(), value.clone()));
+            }
+            options.push((key.clone(), value.clone()));
         }
         Ok(ProjectFile { path, is_own_job, options })
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use similar::TextDiff;
+use stormglass_runner::stored::Format;
 
 use crate::case_file;
 use crate::job::{Result, Run};
@@ -34,8 +35,25 @@ fn snapshots(run: &dyn Run) -> [(&'static str, String); 2] {
     [(ROWS, run.rows_snapshot()), (HISTORY, run.history())]
 }
 
+/// Returns the line of a snapshot with its version, which may be empty, and the other lines.
+fn read(path: &Path) -> Result<(String, String)> {
+    let text = output::read(path)?;
+    let split = Format::Snapshot.split_version_line(&text);
+    let (_, lines) = split.map_err(|why| format!("{}: {why}", path.display()))?;
+    Ok((text[..text.len() - lines.len()].into(), lines.into()))
+}
+
+/// Refuses snapshots that a newer release has stored.
+pub(super) fn check_versions(folder: &Path) -> Result<()> {
+    let paths = [ROWS, HISTORY].map(|name| folder.join(name));
+    paths.iter().filter(|path| path.exists()).try_for_each(|path| read(path).map(drop))
+}
+
 pub(super) fn store(run: &dyn Run, folder: &Path) -> std::result::Result<(), Unwritable> {
-    snapshots(run).iter().try_for_each(|(name, text)| case_file::write(&folder.join(name), text))
+    for (name, text) in snapshots(run) {
+        case_file::write(&folder.join(name), &(Format::Snapshot.version_line() + &text))?;
+    }
+    Ok(())
 }
 
 /// Adds any differences between the run and the stored snapshots to `part`, a section of the
@@ -47,8 +65,10 @@ pub(super) fn compare(run: &dyn Run, folder: &Path, part: &mut PagePart) -> Resu
             part.line("snapshot", format!("{} does not exist yet", path.display()));
             continue;
         }
-        let stored = output::read(&path)?;
-        let (old, new) = (Vec::from_iter(stored.lines()), Vec::from_iter(text.lines()));
+        let (version_line, lines) = read(&path)?;
+        // With the stored version line in both, the diff has the file's line numbers.
+        let old = Vec::from_iter(version_line.lines().chain(lines.lines()));
+        let new = Vec::from_iter(version_line.lines().chain(text.lines()));
         if old == new {
             continue;
         }

@@ -5,7 +5,7 @@
 //! Each point of a curve counts the forks from one instant that end in the same failure, or in
 //! another one.
 
-use stormglass_runner::likelihood::{self, ForkResults};
+use stormglass_runner::failure::likelihood::{self, ForkResults};
 use stormglass_sim::time::Instant;
 
 use crate::report::PagePart;

@@ -195,7 +195,7 @@ pub(super) fn examine_job(
     let (data, seeds, threads) = (&given.data, &args.seeds, job_count(args.jobs));
     let sinks = match &job.flink {
         Some(flink) => flink.search(data, seeds, &asked, threads, &on_trial),
-        None => search_hazards(script, job.text, data, seeds, &asked, threads, &on_trial),
+        None => search_hazards(script, &job.text, data, seeds, &asked, threads, &on_trial),
     };
     let sinks = sinks.map_err(|error| parsed.locate(error))?;
     let sizes = match parsed.unplanned {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::case_file::{BUILD, RUNS_FOLDER};
 use stormglass_harness::command::job_reference::JobReference;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_sim::hash::checksum;
@@ -13,7 +13,7 @@ use stormglass_studies::failure::case::Lines;
 
 use crate::command::result::CommandResult;
 use crate::command::to_json;
-use crate::files::{job_id, version};
+use crate::files::job_id;
 use crate::report::Page;
 use crate::shell;
 
@@ -85,8 +85,5 @@ pub(crate) struct Rerun {
 /// Returns the header of a finding's case. The digest is that of its wrong `rows`.
 pub(super) fn header(verdict: &str, hazard: Option<&str>, rows: &impl Serialize) -> CaseHeader {
     let digest = format!("{:016x}", checksum(to_json(rows).as_bytes()));
-    CaseHeader {
-        program: version::description(),
-        ..CaseHeader::new(FINDING, digest, verdict, hazard)
-    }
+    CaseHeader { program: BUILD.clone(), ..CaseHeader::new(FINDING, digest, verdict, hazard) }
 }

@@ -13,6 +13,7 @@ use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
 use stormglass_harness::case_file::{BUILD, RUNS_FOLDER};
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::signals::Signals;
+use stormglass_runner::stored::Format;
 use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
@@ -170,7 +171,7 @@ fn parse_request(
     words.extend(shell::options("set", saved.settings.iter().skip(preset_settings.len())));
     let words = Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ");
     let manifest = Manifest {
-        version: folder::VERSION,
+        version: Format::RunFolder.version(),
         program: BUILD.clone(),
         figure: args.figure.clone(),
         scenario: saved,

@@ -7,28 +7,23 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::Override;
-use stormglass_format::yaml::error_at;
+use stormglass_harness::command::project_file::parse;
 use toml::{Spanned, Value};
 
 use super::checkout::{join, parent};
 
 /// The keys of [`ProjectFile`]. The command line takes all other keys of the file as options.
-pub(crate) const KEYS: [&str; 17] = [
+pub(crate) const KEYS: [&str; 12] = [
     "scripts",
     "init",
     "catalog",
     "exclude",
-    "vars",
     "var",
-    "config",
     "flink-config",
     "flink-version",
     "functions",
-    "samples",
     "input",
-    "expected",
     "expect",
-    "facts",
     "fact",
     "allow",
 ];
@@ -41,17 +36,17 @@ pub(super) struct ProjectFile {
     pub(super) init: Vec<String>,
     pub(super) catalog: Vec<String>,
     pub(super) exclude: Vec<String>,
-    #[serde(alias = "var")]
+    #[serde(rename = "var")]
     vars: BTreeMap<String, Value>,
-    #[serde(alias = "flink-config")]
+    #[serde(rename = "flink-config")]
     pub(super) config: Option<String>,
     pub(super) flink_version: Option<String>,
     pub(super) functions: Vec<String>,
-    #[serde(alias = "input")]
+    #[serde(rename = "input")]
     pub(super) samples: BTreeMap<String, String>,
-    #[serde(alias = "expect")]
+    #[serde(rename = "expect")]
     pub(super) expected: BTreeMap<String, String>,
-    #[serde(alias = "fact")]
+    #[serde(rename = "fact")]
     facts: Vec<Spanned<String>>,
     pub(super) allow: Vec<String>,
     /// The further keys of the file.
@@ -59,7 +54,7 @@ pub(super) struct ProjectFile {
     pub(super) option_keys: Vec<String>,
     #[serde(skip)]
     pub(super) path: String,
-    /// The values of the variables as text, from `vars` and from settings.
+    /// The values of the variables as text, from `var` and from settings.
     #[serde(skip)]
     pub(super) values: BTreeMap<String, String>,
     /// Each fact as `(file:line, text)`.
@@ -71,15 +66,11 @@ impl ProjectFile {
     /// Parses a project file. Errors do not quote their line, which may contain a secret.
     pub(super) fn parse(text: &str, path: &str) -> Result<ProjectFile, Diagnostic> {
         let line = |span| SourceLocation::from_range(text, span).line;
-        let mut file: ProjectFile = toml::from_str(text).map_err(|error| {
-            error_at(
-                path,
-                error.span().map_or(1, line),
-                error.message().replace("a sequence", "a list"),
-            )
-            .help("write for example: scripts = [\"job.sql\"]")
+        let invalid = |problem| Diagnostic::new("", problem);
+        let all_keys: BTreeMap<String, IgnoredAny> = parse(text, path).map_err(invalid)?;
+        let mut file: ProjectFile = parse(text, path).map_err(|problem| {
+            invalid(problem).help("write for example: scripts = [\"job.sql\"]")
         })?;
-        let all_keys: BTreeMap<String, IgnoredAny> = toml::from_str(text).unwrap_or_default();
         file.option_keys =
             all_keys.into_keys().filter(|key| !KEYS.contains(&key.as_str())).collect();
         if file.option_keys.iter().any(|key| key == "job" || key == "program") {
@@ -113,7 +104,7 @@ impl ProjectFile {
                 Value::Integer(number) => number.to_string(),
                 Value::Boolean(flag) => flag.to_string(),
                 _ => {
-                    return Err(Diagnostic::new(path, format!("`vars.{name}` is not a string"))
+                    return Err(Diagnostic::new(path, format!("`var.{name}` is not a string"))
                         .help("quote the value, and the name if it has dots"));
                 }
             };

@@ -10,10 +10,12 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use stormglass_applications::checker::CheckedRun;
+use stormglass_applications::input::read;
 use stormglass_applications::job::ApplicationJob;
 use stormglass_applications::plan::{ApplicationPlan, Target};
 use stormglass_applications::run::OnLine;
 use stormglass_applications::testbed::{Preparation, Testbed, Unprepared};
+use stormglass_format::secrets::Secrets;
 use stormglass_harness::campaign::job_count;
 use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::case_file::{BUILD, CaseFile};
@@ -34,6 +36,7 @@ use super::report::ApplicationReport;
 use super::{history, options, sentences};
 use crate::command::progress::StatusLine;
 use crate::command::result::CommandResult;
+use crate::files::copies::with_headers;
 use crate::kinds::classify::Kind;
 use crate::page::{Terminal, printable};
 use crate::report::{Page, PagePart};
@@ -66,10 +69,16 @@ fn print_line(at: Instant, instance: usize, line: &str) {
 impl Application {
     pub(super) fn new(
         kind: Kind,
-        job: ApplicationJob,
+        mut job: ApplicationJob,
         source: Option<String>,
         options: &Options,
     ) -> Arc<Self> {
+        // This takes the missing values from the environment, so that they are hidden in outputs.
+        for value in job.variables.values() {
+            for missing in Secrets::names_in(&job.secrets.reveal(value)) {
+                note!("note: secrets are not saved; if the application needs it, export {missing}");
+            }
+        }
         Arc::new(Application {
             kind,
             job,
@@ -248,6 +257,32 @@ impl Case for ApplicationCase {
         let testbed =
             testbed.map_err(|_| format!("the job does not work without faults\n{help}"))?;
         Ok(lines(&self.plan(testbed).faults))
+    }
+
+    fn stored_data(&self) -> Vec<String> {
+        let job = &self.application.job;
+        let mut data = Vec::new();
+        for input in &job.inputs {
+            let records = read(std::slice::from_ref(input)).unwrap_or_default();
+            let headers = records.iter().flat_map(|input| &input.record.headers);
+            let headers = with_headers(headers.map(|(name, _)| name.clone()).collect());
+            let count = plural(records.len() as u64, "record");
+            data.push(format!("{count} of {}{headers}", input.file));
+        }
+        data.extend(job.services.database.iter().map(|(name, _)| format!("a copy of {name}")));
+        data.push("the wrong rows and the last log lines of its run".into());
+        data
+    }
+
+    fn nearby(&self, number: u64) -> Option<Box<dyn Case>> {
+        let Origin::File(plan, run) = &self.origin else { return None };
+        // A case in real time has other timing in each of its replays anyway.
+        if !self.application.job.is_repeatable() {
+            return None;
+        }
+        let plan = ApplicationPlan { seed: plan.seed.wrapping_add(number), ..plan.clone() };
+        let origin = Origin::File(plan, run.clone());
+        Some(Box::new(ApplicationCase { application: self.application.clone(), origin }))
     }
 
     /// A real-time case runs several times, and the worst verdict counts.

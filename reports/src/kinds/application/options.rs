@@ -13,7 +13,9 @@ use stormglass_applications::outcome::{ApplicationOutcome, DATABASE, EFFECTS, Sy
 use stormglass_applications::platform::Platform;
 use stormglass_applications::rows::Shape;
 use stormglass_applications::testbed::Testbed;
-use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
+use stormglass_format::secrets::{
+    DUMMY_PASSWORDS, Secrets, hide_arguments, hide_value, hide_variable,
+};
 use stormglass_harness::campaign::fingerprint::code_files;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
@@ -108,11 +110,17 @@ pub(crate) fn job(
     }
     let highest = input::read(&inputs)?.iter().filter_map(|record| record.partition).max();
     let partitions = highest.unwrap_or(0).clamp(DEFAULT_PARTITIONS - 1, MAX_PARTITIONS - 1) + 1;
+    let mut secrets = Secrets::default();
+    let mut variables = BTreeMap::new();
+    for (name, value) in &args.variables {
+        variables.insert(name.clone(), hide_variable(name, value, &mut secrets));
+    }
     let tables = args.tables.iter().map(|sink| (sink.clone(), Shape::Table));
     let mut job = ApplicationJob {
         name,
         executable,
-        variables: args.variables.iter().cloned().collect(),
+        variables,
+        secrets,
         inputs,
         instances: args.instances.unwrap_or(DEFAULT_INSTANCES).into(),
         next: args.next.clone(),
@@ -248,14 +256,10 @@ fn jar(path: &str, script: &ScriptArgs, args: &ApplicationArgs) -> (String, Exec
     (name_of(path), executable)
 }
 
-/// The passwords of examples and of containers for development, which are no secrets.
-const DUMMY_PASSWORDS: [&str; 9] =
-    ["admin", "any", "app", "dummy", "password", "postgres", "root", "secret", "test"];
-
 /// Refuses options that look like secrets, because cases and reports would contain them.
 fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), CommandError> {
     let secrets = &mut Secrets::default();
-    let mut pairs = args.variables.iter().chain(&args.kafka_config).chain(&args.properties);
+    let mut pairs = args.kafka_config.iter().chain(&args.properties);
     let named = pairs.find(|(name, value)| {
         !DUMMY_PASSWORDS.contains(&value.as_str()) && hide_value(name, value, secrets) != *value
     });
@@ -276,7 +280,7 @@ fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), Co
             }
         }
     };
-    let help = "export it instead; as the whole value of a variable or property, `any` is accepted";
+    let help = "pass it with --env instead; as the whole value of a property, `any` is accepted";
     Err(format!("{place} looks like a secret, which a case would store\nhelp: {help}").into())
 }
 

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use stormglass_format::host::Hosting;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
 use stormglass_harness::case_file::CaseFile;
+use stormglass_harness::command::regression::NEARBY_RUNS;
 use stormglass_harness::job::{self, OnProgress, PinnedResult, Replay, Result, Run};
 use stormglass_multilang::Programs;
 use stormglass_runner::case_header::CaseHeader;
@@ -13,6 +15,7 @@ use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
+use stormglass_sim::time::Span;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::regression::{self, RegressionResult};
 
@@ -26,6 +29,9 @@ use crate::shell;
 use crate::text::describe_pinned;
 use crate::text::words::{Names, plural};
 
+/// The most by which a nearby run delays a fault, which must still meet a short input.
+const MAX_SHIFT: Span = Span::secs(5);
+
 pub(super) struct SavedCase {
     context: Arc<Context>,
     case: Case,
@@ -34,29 +40,42 @@ pub(super) struct SavedCase {
 }
 
 impl SavedCase {
-    pub(super) fn recorded(context: Context, case: Case, source: &str) -> SavedCase {
+    pub(super) fn recorded(context: Context, mut case: Case, source: &str) -> SavedCase {
+        // The digest guards only files without a copy. It also changes with the job's own types.
+        let has_copies = |scenario: Scenario| {
+            copies::inputs(&scenario).all(|(name, _)| case.files.contains_key(name))
+        };
+        if !case.files.is_empty() && case.scenario().is_ok_and(has_copies) {
+            case.input = None;
+        }
         SavedCase { context: Arc::new(context), case, source: source.into() }
     }
 
     /// Replaces the recorded scenario by today's `job`.
     pub(super) fn with_job(self, job: &Scenario, files: &Files) -> Result<SavedCase> {
+        let mut omitted = self.case.omitted_headers.iter();
+        if let Some((name, headers)) = omitted.find(|(name, _)| copies::reads_headers(job, name)) {
+            let message = format!(
+                "today's job reads the headers of `{name}`, but it was saved without them ({})",
+                headers.join(", ")
+            );
+            let problem = Diagnostic::new(&self.source, message)
+                .help("save a new case from today's job, or add --recorded");
+            return Err(Diagnostic { is_inconclusive: true, ..problem }.into());
+        }
         let topology = job.topology(&self.context.registry)?;
         let has_component = |name: &str| topology.find(name).is_some();
         let mut case = self.case.with_job(job, &has_component)?;
         let scenario = case.scenario()?;
         let inputs = Vec::from_iter(copies::inputs(&scenario).map(|(name, _)| name));
         // The user may have corrected the expected rows, but they fit only today's input.
-        let is_current = |name: &&String| {
-            let both = case.files.get(*name).zip(copies::copy(files, name, None));
-            both.is_none_or(|(recorded, today)| *recorded == today)
-        };
-        if inputs.iter().all(is_current) {
+        if inputs.iter().all(|name| copies::is_current(&case, &scenario, files, name)) {
             for name in job.expected_rows.values() {
                 case.files.remove(name);
                 case.files.extend(copies::copy(files, name, None).map(|copy| (name.clone(), copy)));
             }
         }
-        // The digest guards only files without a copy. It also changes with the job's own types.
+        // Generated rows change with the job's own types.
         case.input.take_if(|_| inputs.iter().all(|name| case.files.contains_key(*name)));
         Ok(SavedCase { case, ..self })
     }
@@ -86,6 +105,30 @@ impl job::Case for SavedCase {
 
     fn has_copy(&self) -> bool {
         self.case.scenario().is_ok_and(|scenario| scenario.hosting() != Hosting::Job)
+    }
+
+    fn stored_data(&self) -> Vec<String> {
+        let scenario = self.case.scenario();
+        scenario.map_or(Vec::new(), |scenario| copies::describe(&self.case, &scenario))
+    }
+
+    fn has_all_code(&self) -> bool {
+        let is_only_sql = |scenario: Scenario| {
+            scenario.origin.script().is_some() && !scenario.origin.has_key("topology.functions")
+        };
+        self.case.scenario().is_ok_and(is_only_sql)
+    }
+
+    /// The runs move the faults through one checkpoint interval.
+    fn nearby(&self, number: u64) -> Option<Box<dyn job::Case>> {
+        let interval = self.case.scenario().ok()?.checkpoint.interval.min(MAX_SHIFT);
+        let plan = self.case.plan.nearby(number, interval.scale(number - 1, NEARBY_RUNS));
+        let case = Case { plan, ..self.case.clone() };
+        Some(Box::new(SavedCase {
+            case,
+            context: self.context.clone(),
+            source: self.source.clone(),
+        }))
     }
 
     fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {

@@ -9,6 +9,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::GENERATED_SCRIPT;
 use stormglass_harness::campaign::row::RunRow;
+use stormglass_harness::case_file::BUILD;
 use stormglass_harness::command::options::{Options, OutputOptions};
 use stormglass_harness::job::{OnProgress, Result, Run, ShrinkSummary, keys_of};
 use stormglass_harness::report::obligation::{Obligations, Policy, Untested};
@@ -26,7 +27,7 @@ use super::export::{OutputArgs, Outputs};
 use super::row;
 use crate::command::panics;
 use crate::command::result::CommandResult;
-use crate::files::{self, Files, copies, version};
+use crate::files::{self, Files, copies};
 use crate::html;
 use crate::kinds::classify::Kind;
 use crate::page::{Terminal, printable};
@@ -201,7 +202,7 @@ fn shrunk_page(report: Report<'_>, case: &Case) -> Page {
 
 impl Run for ClusterRun {
     fn header(&self) -> CaseHeader {
-        CaseHeader { program: version::description(), ..Case::header_of(&self.outcome) }
+        CaseHeader { program: BUILD.clone(), ..Case::header_of(&self.outcome) }
     }
 
     fn seed(&self) -> Option<u64> {

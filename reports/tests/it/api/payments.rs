@@ -139,7 +139,7 @@ fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
     let run =
         |more: &str| command(&folder, &format!("run ./pay.toml -s 7 --snapshot ./kept{more}"));
     run(" --accept");
-    assert_eq!(folder.read("kept/rows.txt").lines().count(), 600);
+    assert_eq!(folder.read("kept/rows.txt").lines().skip(1).count(), 600);
     assert!(run("").starts_with("passed"));
     let fee = run(" --set topology.settings.variant=fee");
     assert_eq!(fee.matches(" @@ -").count(), 1, "{fee}");

@@ -130,13 +130,13 @@ fn the_command_line_compares_and_accepts() {
     run("--accept --set 'thresholds=[\"latency.max < 1us\"]'", 1, "threshold");
     run("", 1, "kept/rows.txt does not exist yet");
     let history = run("--accept --history", 0, "fault 1 ");
-    assert_eq!(history, folder.read("kept/history.txt"));
+    assert_eq!(format!("# version 1\n{history}"), folder.read("kept/history.txt"));
     folder.write("kept/history.txt", &history.replace('\n', "\r\n"));
     run("", 0, "passed");
     assert!(!run("--set fault=[]", 1, "\n-fault 1 ").contains("rows.txt"));
 
     write_sales(&folder, 4);
-    let page = run("", 1, "\n--- kept/rows.txt\n+++ this run\n@@ -97,4 +97,4 @@\n");
+    let page = run("", 1, "\n--- kept/rows.txt\n+++ this run\n@@ -98,4 +98,4 @@\n");
     let changed = Vec::from_iter(page.lines().filter(|line| line.contains("\"shop\":99")));
     assert!(changed[0].starts_with('-') && changed[0].ends_with("\"total\":5}"), "{page}");
     assert!(changed[1].starts_with('+') && changed[1].ends_with("\"total\":4}"), "{page}");

@@ -179,3 +179,73 @@ fn medium_only_a_program_receives_its_secrets() {
     let again = "rm ../job.yaml; stormglass replay a.json --allow-programs";
     assert!(folder.shell(&format!("cd out; {again}")).err.contains("STORM_CONF_DB_PASSWORD"));
 }
+
+const COUNT: &str = "-- Ask c4n4ry-owner before a change.
+SET 'table.exec.state.ttl' = '1 h';
+CREATE TABLE t (id INT, page STRING) WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json');
+CREATE TABLE pages (page STRING, n BIGINT, PRIMARY KEY (page) NOT ENFORCED) WITH (
+    'connector' = 'jdbc', 'url' = 'jdbc:mysql://c4n4ry-host/db', 'table-name' = 'pages',
+    'username' = 'me:c4n4ry-password@tcp(db)/shop', 'password' = 'c4n4ry');
+INSERT INTO pages SELECT page, COUNT(*) FROM t GROUP BY page;
+";
+
+/// Returns the files in the folder `out` that have a planted secret.
+fn leaks(folder: &Folder) -> String {
+    folder.shell(&format!("grep -rl {CANARY} out")).out
+}
+
+#[test]
+fn no_written_script_has_comments_or_unread_options() {
+    let folder = Folder::new("secrets-in-scripts");
+    folder.write("job.sql", COUNT);
+    folder.write("none.jsonl", "");
+    let sg = |command: &str| folder.shell(&format!("mkdir -p out; stormglass {command}"));
+    let check = sg("check job.sql --seeds 30 -j1 --out out/findings --json");
+    assert!(check.code == Some(1) && !check.out.contains(CANARY), "{}", check.err);
+    assert!(folder.read("out/findings/pages-ttl.remedy.sql").contains("GROUP BY page"));
+    assert_says(&sg("run job.sql --expect pages=none.jsonl --case out/a.case.json"), 1, "failed");
+    assert_says(&sg("shrink out/a.case.json -j1"), 1, "shrunk");
+    assert_eq!(leaks(&folder), "");
+}
+
+#[test]
+fn a_case_lacks_the_headers_that_its_script_cannot_read() {
+    let value = r#"{"id":1,"page":"a"}"#;
+    let payload = serde_json::Value::from(value);
+    let header = r#""Authorization","Bearer c4n4ry""#;
+    let kcat = r#""topic":"t","partition":0,"offset":0,"tstype":"create","ts":5,"key":null"#;
+    for (name, line) in [
+        ("t.kcat", format!(r#"{{{kcat},"headers":[{header}],"payload":{payload}}}"#)),
+        ("no-key.txt", format!("CreateTime:5\tAuthorization:Bearer c4n4ry\t{value}")),
+        ("t.txt", format!("CreateTime:5\tAuthorization:Bearer c4n4ry\tkey\t{value}")),
+        (
+            "t.records.jsonl",
+            format!(r#"{{"headers":{{"Authorization":"c4n4ry"}},"value":{value}}}"#),
+        ),
+    ] {
+        let folder = Folder::new("secrets-in-headers");
+        folder.write("job.sql", COUNT);
+        folder.write("none.jsonl", "");
+        folder.write(name, &format!("{line}\r\n"));
+        let sg = |command: &str| folder.shell(&format!("mkdir -p out; stormglass {command}"));
+        let run = format!("run job.sql --input t={name} --expect pages=none.jsonl --case");
+        assert_says(&sg(&format!("{run} out/a.case.json")), 1, "failed");
+        assert_says(&sg("replay out/a.case.json"), 1, "same digest");
+        assert_says(&sg("shrink out/a.case.json -j1"), 1, "shrunk");
+        assert_says(
+            &sg("pin out/a.min.case.json --into out/pins"),
+            0,
+            &format!("1 line of {name}"),
+        );
+        assert_eq!(leaks(&folder), "", "{name}");
+
+        let column = "page STRING, headers MAP<STRING, BYTES> METADATA VIRTUAL)";
+        folder.write("job.sql", &COUNT.replacen("page STRING)", column, 1));
+        for replay in ["replay out/a.case.json", "replay out/pins"] {
+            assert_says(&sg(replay), 2, "saved without them (Authorization)");
+        }
+        assert_says(&sg("replay out/a.case.json --recorded"), 1, "same digest");
+        assert_says(&sg(&format!("{run} b.case.json")), 1, "failed");
+        assert_says(&sg("pin b.case.json"), 0, "with the headers Authorization");
+    }
+}

@@ -73,7 +73,7 @@ fn medium_what_makes_no_sense_is_refused() {
     let folder = Folder::new("sweep-refused");
     folder.run(&small_sweep(&["--out", "there"]));
     for (arguments, expected) in [
-        (small_sweep(&["--out", "there"]), "--resume continues it"),
+        (small_sweep(&["--out", "there"]), "`sweep --resume` continues this one"),
         (
             small_sweep(&["--resume", "there", "--set=cluster.cores=3"]),
             "this folder contains a different sweep",

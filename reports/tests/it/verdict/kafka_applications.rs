@@ -253,7 +253,7 @@ fn invalid_options_are_refused() {
         "--fault 'command broker at 1s with add'",
         "--key-field other=id",
         "--key-field in=id",
-        "--env DB_PASSWORD=abcdefgh",
+        "--next 'relay --password abcdefgh'",
         "--effects ../lines",
         "--class Main",
     ];
@@ -416,4 +416,23 @@ fn bugs_in_python_are_found_and_named() {
     for arguments in ["", "plain pool", "plain slow small-polls"] {
         assert_eq!(project.python("campaign -j 10", arguments).code, Some(0));
     }
+}
+
+#[test]
+#[ignore = "slow: real time"]
+fn a_secret_variable_reaches_only_the_application() {
+    let Some(project) = Project::new("kafka-secret", 3) else { return };
+    let check = "test $BILLING_KEY = c4n4ry-0123456789 && echo error: $BILLING_KEY";
+    let script = format!("{check} && exec python3 copier.py plain");
+    project.folder.write("start.sh", &script);
+    let job = "--program 'sh start.sh' --input in=in.jsonl --fault none --instances 1";
+    let run = project.stormglass(&format!(
+        "run {job} --env BILLING_KEY=c4n4ry-0123456789 --case a.case.json --logs"
+    ));
+    assert_says(&run, 0, "BILLING_KEY=__SECRET_BILLING_KEY__");
+    let written = run.out + &run.err + &project.folder.read("a.case.json");
+    assert!(!written.contains("c4n4ry"), "{written}");
+    let replay = "replay a.case.json --allow-programs";
+    let exported = Project { variables: "BILLING_KEY=c4n4ry-0123456789", ..project };
+    assert_says(&exported.stormglass(replay), 0, "passed");
 }

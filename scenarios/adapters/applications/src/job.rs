@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 pub use stormglass_cluster::cluster::Guarantee;
 use stormglass_format::allowance::{Allowance, OutcomeRule};
+use stormglass_format::secrets::Secrets;
 pub use stormglass_services::http::Stub;
 pub use stormglass_services::postgres::Postgres;
 use stormglass_sim::settings::check_range;
@@ -61,17 +62,19 @@ pub struct InputTopic {
 pub struct ApplicationJob {
     pub name: String,
     pub executable: Executable,
+    /// The environment, with a substitute in place of each secret.
     pub variables: BTreeMap<String, String>,
+    /// The values of those secrets. A case lacks them, and takes them from the environment.
+    #[serde(skip)]
+    pub secrets: Secrets,
     pub inputs: Vec<InputTopic>,
     /// Number of instances of each application.
     pub instances: usize,
     /// The further applications of a pipeline: each a command, or a main class with its arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub next: Vec<String>,
-    #[serde(default = "default_brokers")]
     pub brokers: usize,
     /// Whether the input of each seed has aborted transactions.
-    #[serde(default)]
     pub has_aborted_input: bool,
     /// Number of partitions of a topic that is created without an explicit count.
     pub partitions: u32,
@@ -94,13 +97,12 @@ pub struct ApplicationJob {
     /// The files and folders that a command loads, as far as the user has named them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loaded_files: Vec<String>,
-    #[serde(default)]
     pub services: Services,
 }
 
 /// The servers besides Kafka that the user has declared.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Services {
     /// The name and the text of the file of SQL that fills the database.
     pub database: Option<(String, String)>,
@@ -111,10 +113,6 @@ pub struct Services {
     pub idempotency_key: Option<String>,
     /// The addresses, as `HOST:PORT`, that close each connection.
     pub unreachable: Vec<String>,
-}
-
-const fn default_brokers() -> usize {
-    DEFAULT_BROKERS
 }
 
 /// The lengths of the phases of a run.

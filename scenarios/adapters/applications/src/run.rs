@@ -8,8 +8,11 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::settings::TopicSettings;
+use stormglass_format::secrets::Secrets;
 use stormglass_instances::interface::{InstanceEvent, Instances};
 use stormglass_kafka_wire::broker::{Served, WireBroker};
 use stormglass_kafka_wire::clients::Client;
@@ -231,7 +234,7 @@ impl<'a> Run<'a> {
             services: BTreeMap::new(),
             effects: BTreeMap::new(),
             files: Files::new(job.effects_path()),
-            budget: budget::for_input(input),
+            budget: Self::budget_for(input),
             armed: Vec::new(),
             progress,
             supervisor: match job.platform {
@@ -288,7 +291,13 @@ impl<'a> Run<'a> {
         }
         self.scan_files(None);
         self.read_systems();
-        self.outcome()
+        let secrets = self.job.secrets.clone();
+        let mut outcome = self.outcome();
+        if secrets != Secrets::default() {
+            conceal(&secrets, &mut outcome.sinks);
+            conceal(&secrets, &mut outcome.history);
+        }
+        outcome
     }
 
     fn now(&self) -> Instant {
@@ -393,7 +402,7 @@ impl<'a> Run<'a> {
     }
 
     fn on_printed(&mut self, instance: usize, line: String) {
-        let line = without_colours(&line);
+        let line = self.job.secrets.conceal(&without_colours(&line));
         (self.on_line)(self.now(), instance, &line);
         if self.job.printed.as_ref().is_some_and(|text| line.contains(text)) {
             self.budget.charge(footprint(line.as_bytes()));
@@ -627,5 +636,13 @@ impl<'a> Run<'a> {
         }
         outcome.digest = Digest(digest.finish()).to_string();
         outcome
+    }
+}
+
+/// Replaces the secrets that an application has copied into rows or errors by their substitutes.
+fn conceal<T: Serialize + DeserializeOwned>(secrets: &Secrets, value: &mut T) {
+    let json = serde_json::to_string(value).expect("it is plain data");
+    if let Ok(concealed) = serde_json::from_str(&secrets.conceal_json(json)) {
+        *value = concealed;
     }
 }

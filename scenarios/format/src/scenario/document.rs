@@ -18,6 +18,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::effective_text;
 use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions};
+use stormglass_runner::stored::migrate_scenario;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
 };
@@ -551,23 +552,38 @@ impl SourceText {
     /// the statements that have an effect, and `project.vars` only the values that occur in them.
     pub fn for_case(&self) -> Option<(String, Vec<String>)> {
         let (text, settings) = self.text_and_settings()?;
-        let (Some(parsed), Some((_, name, Some(whole)))) =
-            (self.script(), named_script(&self.0.tree))
-        else {
+        let Some((name, kept)) = self.shareable_script() else {
             return Some((text.into(), settings.into()));
         };
-        let kept = effective_text(whole, parsed.script(), parsed.is_hosted);
         let is_unused = |setting: &&String| {
             let setting = Override::from(setting.as_str());
             setting.starts_with("project.vars.") && !kept.contains(&setting.text_value())
         };
         let settings = settings.iter().filter(|setting| !is_unused(setting)).cloned().collect();
         let mut tree = self.0.file.tree.clone();
-        if kept == whole || tree.get("scripts").is_none() {
+        let embedded = tree.find("scripts").and_then(|scripts| scripts.get(name));
+        if embedded.is_none_or(|script| script.value.as_text() == Some(&kept)) {
             return Some((text.into(), settings));
         }
         *tree.child("scripts").child(name) = kept.into();
         Some((to_toml(&tree, ""), settings))
+    }
+
+    /// Returns the name of the script, and the only form of its text that may be written to a file:
+    /// without comments, and without the values of options that nothing reads.
+    pub fn shareable_script(&self) -> Option<(&str, String)> {
+        let parsed = self.script()?;
+        let (_, name, whole) = named_script(&self.0.tree)?;
+        Some((name, effective_text(whole?, parsed.script(), parsed.is_hosted)))
+    }
+
+    /// Like [`Self::document`], but with the [shareable script](Self::shareable_script).
+    pub fn shareable_document(&self) -> Option<TreeNode> {
+        let mut tree = self.document()?.clone();
+        if let Some((name, script)) = self.shareable_script() {
+            *tree.child("scripts").child(name) = script.into();
+        }
+        Some(tree)
     }
 
     /// Returns the tree with all overrides applied, or `None` if the scenario was built in Rust.
@@ -576,7 +592,7 @@ impl SourceText {
     }
     /// Returns the text with all overrides applied, without its comments.
     pub fn merged_text(&self) -> String {
-        to_toml(&self.0.tree, "")
+        to_toml(&self.shareable_document().unwrap_or_default(), "")
     }
 
     /// Whether the cluster has Flink's defaults, as under `--flink-config`.
@@ -669,6 +685,7 @@ impl ParsedFile {
             file.text = hidden;
             file.tree = parse(&file.text, 0).map_err(|error| file.syntax_error(error))?;
         }
+        migrate_scenario(&mut file.tree).map_err(|error| file.diagnostic(error))?;
         Ok(file)
     }
 

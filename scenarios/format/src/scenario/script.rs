@@ -12,8 +12,8 @@ use stormglass_flink_rules::{DefectEffect, FlinkDefect, flink_defects, is_bounde
 use stormglass_sim::settings::{SettingsError, TreeNode};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::{
-    ChangelogMode, FlinkVersion, IgnoredInput, NoteTopic, Script, ScriptNote, ScriptNoteKind,
-    ScriptOptions, TableConnector, TableDescription, UserFunction,
+    ChangelogMode, ColumnOrigin, FlinkVersion, IgnoredInput, NoteTopic, Script, ScriptNote,
+    ScriptNoteKind, ScriptOptions, TableConnector, TableDescription, UserFunction,
 };
 
 use super::document::{add_script, parse_shipped};
@@ -255,6 +255,16 @@ impl ScenarioScript {
             Some(topic) if topic.is_some() || self.script.options.job.is_some() => topic,
             _ => first(sources.iter().find(|table| table.declared_name == name)?),
         }
+    }
+
+    /// Whether any table on the topic of `table` has a column for the headers of its records.
+    pub fn reads_headers(&self, table: &TableDescription) -> bool {
+        let topic = |table: &TableDescription| Some(&self.topic_of(&table.name)?.name);
+        let sources = self.script().sources().into_iter();
+        let readers = sources.filter(|source| topic(source) == topic(table));
+        readers.flat_map(|source| &source.columns).any(|column| {
+            matches!(&column.origin, ColumnOrigin::Metadata { key, .. } if key == "headers")
+        })
     }
 
     /// Returns the first job of each group of jobs that can share a simulated cluster.

@@ -385,10 +385,8 @@ fn a_plan_survives_json() {
 #[test]
 fn a_wrong_plan_is_refused() {
     let read = |json: &str| Plan::from_json(json, "plan.json").unwrap_err();
-    insta::assert_snapshot!(read(r#"{ "version": 2, "faults": "changed since" }"#), @r#"
-    plan.json: the plan has version 2, this build reads 1
-    help: run its scenario and seed again to write a plan of this version
-    "#);
+    let newer = read(r#"{ "version": 2, "faults": "changed since" }"#).to_string();
+    assert!(newer.starts_with("plan.json: this file was written by a newer Stormglass"), "{newer}");
     assert_eq!(read(r#"{ "name": "not a plan" }"#).message, "unknown key `name`");
     assert_eq!(read("name = 'toml'").message, "this is not a plan: it is not JSON");
     insta::assert_snapshot!(read("{"), @r#"

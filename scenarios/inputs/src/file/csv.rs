@@ -19,7 +19,7 @@ use crate::file::{Batch, Chunk, RecordParser, has_ending};
 mod tests;
 
 /// The header of a file whose rows are records as they are written.
-const NO_NAMES: &str = "record";
+pub const NO_NAMES: &str = "record";
 
 /// A row of a file, without its line end.
 #[derive(Clone, Copy, Debug, Default)]

@@ -12,8 +12,8 @@ use stormglass_sim::time::Instant;
 use stormglass_text::count_lines;
 
 use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
+use crate::file::tool_output::{is_kcat, is_notice};
 use crate::file::{Batch, Chunk, RecordParser, has_ending};
-use crate::records::sample::dump::{is_kcat, is_notice};
 
 const HELP: &str = "write one JSON object per line, whose fields fit the declared columns";
 
@@ -74,6 +74,8 @@ fn joined_values(line: &str) -> Result<Option<Vec<&str>>, String> {
 pub(crate) struct JsonlParser<'a, F> {
     pub(crate) name: &'a str,
     pub(crate) format: LineFormat,
+    /// Whether the job is meant to get lines that are not JSON.
+    pub(crate) keeps_invalid: bool,
     /// The fields that hold a record's key, timestamp and headers.
     pub(crate) named: RecordFields<'a>,
     /// Turns the record of a line into the one that spouts read, or refuses it.
@@ -118,6 +120,7 @@ impl<F: Fn(Record) -> Result<Record, String>> JsonlParser<'_, F> {
             }
             let joined = match self.format {
                 LineFormat::Text => Ok(None),
+                _ if self.keeps_invalid => Ok(joined_values(line).unwrap_or_default()),
                 _ => joined_values(line),
             };
             let joined = joined.map_err(|why| self.error(chunk, number, why, HELP))?;

@@ -6,27 +6,26 @@
 //! its table's columns, and `options` reads the table's format options.
 
 use stormglass_api::component::Record;
-use stormglass_format::SampleSize;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
-use stormglass_sql_plan::{TableDescription, is_hidden};
+use stormglass_sql_plan::TableDescription;
 use stormglass_text::LineDecoder;
 
 use self::dump::DumpFormat;
 use self::options::{declares, has_json, option};
-use self::reader::SampleReader;
-use super::tables::PLAIN_ROWS;
 use crate::decoding::{
     Decoders, MAX_SAMPLE_BYTES, MessageDecoder, MessageType, SampleValue, take_varint, too_large,
 };
-use crate::file::fields::RecordFields;
-use crate::file::{Batch, ByteLines, InputFile, LineFormat, Loader, has_ending, is_csv};
+use crate::file::{InputFile, LineFormat, Loader, has_ending};
 
 mod csv;
 pub(crate) mod dump;
 mod json;
 mod options;
 pub(super) mod reader;
+pub(super) mod whole_file;
 
+/// Ending of a file whose lines are rows in JSON, whatever the format of their table.
+pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
 const CORRUPT_HELP: &str = "if the file is truncated or corrupt, export it again; if too large, \
                             export less, or JSON lines";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
@@ -219,64 +218,4 @@ impl Sample<'_> {
         })?;
         Ok(text)
     }
-
-    /// Adds the records to `size`. Returns `None` at the first error.
-    fn measure(self, size: &mut SampleSize) -> Option<()> {
-        let mut file = (self.loader)(self.name).ok()?;
-        if let Some(entries) = &file.entries {
-            return entries.iter().filter(|entry| !is_hidden(entry)).try_for_each(|entry| {
-                Sample { name: &format!("{}/{entry}", self.name), ..self }.measure(size)
-            });
-        }
-        match self.format(&mut file).ok()? {
-            SampleFormat::Dump(dump) => {
-                let mut lines = ByteLines::new(file.reader);
-                while let Some(line) = lines.next_line().ok()? {
-                    let Some(parsed) = dump.parse(line, size.records == 0).ok()? else { continue };
-                    let partition = parsed.partition_in(self.table).ok()?;
-                    size.partitions = size.partitions.max(partition.map(|number| number + 1));
-                    size.records += 1;
-                }
-            }
-            _ if self.table.is_some() => size.records += 1,
-            format => {
-                for batch in SampleReader::new(self).batches(format, file, usize::MAX).ok()? {
-                    size.records += batch.ok()?.records.len() as u64;
-                }
-            }
-        }
-        Some(())
-    }
-}
-
-/// Reads a sample for an application, which has no table. `key` names the key column of a CSV file.
-/// With `is_for_avro`, the rows of a CSV file become JSON objects, and bytes in the rows of a
-/// binary file are in Avro's JSON encoding.
-///
-/// # Errors
-/// If the file cannot be read, or is ambiguous.
-pub fn read_sample(
-    name: &str,
-    key: Option<&str>,
-    is_for_avro: bool,
-    loader: &Loader<'_>,
-) -> Result<(SampleFormat, Vec<Batch>), Diagnostic> {
-    let sample = Sample { name, is_csv: is_csv(name), table: None, loader };
-    let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
-    let format = sample.format(&mut file)?;
-    let mut reader = SampleReader { is_for_avro, ..SampleReader::new(sample) };
-    if format == SampleFormat::Csv {
-        reader.named = RecordFields { key, ..reader.named };
-    }
-    Ok((format, reader.batches(format, file, usize::MAX)?.collect::<Result<_, _>>()?))
-}
-
-/// Measures a file, or the visible files below a folder. The first error counts as the last record;
-/// it is reported when the input is built.
-pub fn measure(name: &str, table: Option<&TableDescription>, loader: &Loader<'_>) -> SampleSize {
-    let mut size = SampleSize::default();
-    let has_error =
-        Sample { name, is_csv: is_csv(name), table, loader }.measure(&mut size).is_none();
-    size.records += u64::from(has_error);
-    size
 }

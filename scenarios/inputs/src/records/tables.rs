@@ -9,11 +9,8 @@ use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{SCRIPT_EPOCH, TableCodec, TableConnector, TableDescription, is_hidden};
 
 use super::irregularities::Arrivals;
-use super::sample::Sample;
+use super::sample::{PLAIN_ROWS, Sample};
 use crate::file::{Loader, has_ending};
-
-/// Ending of a file whose lines are rows in JSON, whatever the format of their table.
-pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]

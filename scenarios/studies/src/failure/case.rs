@@ -16,6 +16,7 @@ use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
 use stormglass_runner::case_header::{COMMAND_KEYS, CaseHeader};
+use stormglass_runner::stored::migrate_case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{
@@ -27,6 +28,7 @@ use crate::failure::shrink::Shrinkage;
 use crate::failure::signature::signature;
 use crate::planted_bugs;
 
+pub mod defaults;
 pub(super) mod job;
 #[cfg(test)]
 mod tests;
@@ -58,6 +60,12 @@ pub struct Case {
     /// Copies of the input files and the expected rows, by the names that the scenario uses.
     #[setting(default)]
     pub files: BTreeMap<String, Lines>,
+    /// Whether the columns of a copy in CSV are matched by position if its header lacks one.
+    #[setting(default)]
+    pub matches_by_position: Option<bool>,
+    /// The names of the headers that each copy lacks, because the job could not read them.
+    #[setting(default)]
+    pub omitted_headers: BTreeMap<String, Vec<String>>,
     /// Sizes before and after shrinking, if the case was shrunk.
     #[setting(default)]
     pub shrunk: Option<Shrinkage>,
@@ -67,6 +75,10 @@ pub struct Case {
     /// The recorded replies of subprocesses, with which the case replays without starting them.
     #[setting(default)]
     pub answers: Option<Vec<String>>,
+    /// The values of the keys that the scenario leaves at their defaults, as lines of `key=value`.
+    /// Only the file has them; see [`defaults`].
+    #[setting(default)]
+    pub defaults: Option<String>,
     /// The secret values behind the scenario's placeholders, which a campaign needs to shrink the
     /// case. They are never written to the file.
     #[setting(skip)]
@@ -98,12 +110,15 @@ impl Case {
             settings,
             overrides: job::overrides_of_run(scenario)?,
             files: BTreeMap::new(),
+            matches_by_position: None,
+            omitted_headers: BTreeMap::new(),
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
             input: outcome.input.digest.map(|digest| digest.to_string()),
             shrunk: None,
             description: None,
             answers: Some(outcome.subprocesses.answers()).filter(|answers| !answers.is_empty()),
+            defaults: None,
             secrets: scenario.origin.secrets(),
         })
     }
@@ -170,14 +185,16 @@ impl Case {
 
     /// Returns the contents of the case file.
     pub fn to_json(&self) -> String {
-        self.header.to_json(&json::to_pretty(self))
+        let defaults = self.scenario().ok().map(|scenario| defaults::to_text(&scenario));
+        self.header.to_json(&json::to_pretty(&Case { defaults, ..self.clone() }))
     }
 
     /// Parses the output of [`Case::to_json`].
     ///
     /// # Errors
-    /// If `json` is not a case, or has another format version.
+    /// If `json` is not a case, or has a newer version.
     pub fn from_json(json: &str, source_name: &str) -> Result<Case, Diagnostic> {
+        let json = &migrate_case(json).map_err(|why| Diagnostic::new(source_name, why))?;
         let mut tree =
             json::parse(json).map_err(|error| json::diagnostic(json, source_name, error))?;
         let (header, input) =
@@ -189,7 +206,17 @@ impl Case {
                 input.contains_key(&entry.key) && !COMMAND_KEYS.contains(&&*entry.key)
             });
         }
-        Ok(Case { header, ..json::read(&tree, json, source_name)? })
+        let mut case = Case { header, ..json::read(&tree, json, source_name)? };
+        let stored = case.defaults.take().unwrap_or_default();
+        // An invalid scenario is reported when the case runs.
+        if let Ok(scenario) = case.scenario() {
+            for old in defaults::changed(&stored, &scenario) {
+                // The job had no value, so today's job decides the key if it has one.
+                case.overrides.insert(old.key().into(), String::new());
+                case.settings.push(old.into());
+            }
+        }
+        Ok(case)
     }
 }
 
@@ -206,7 +233,11 @@ impl Deref for Lines {
 
 impl TreeForm for Lines {
     fn read_tree(from: &TreeNode) -> Result<Lines, SettingsError> {
-        Ok(Lines(Vec::<String>::read(from)?.join("\n")))
+        // Unlike a setting, a copy can have control characters, such as the CR of a line end.
+        let SettingsTree::List(lines) = &from.tree else { return Err(from.mismatch("a list")) };
+        let lines =
+            lines.iter().map(|line| line.as_text().ok_or_else(|| line.mismatch("a string")));
+        Ok(Lines(lines.collect::<Result<Vec<_>, _>>()?.join("\n")))
     }
     fn write_tree(&self) -> TreeNode {
         self.0.split('\n').map(String::from).collect::<Vec<_>>().write()

@@ -172,7 +172,7 @@ pub fn shrink(
     }
     shrinker.run_passes(&drawn, &outcome);
     let mut shrunk = shrinker.finish(before, earlier_runs)?;
-    shrunk.case.inherit_overrides(case)?;
+    shrunk.case.inherit(case)?;
     Ok(shrunk)
 }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use stormglass_format::budget::LossProof;
-use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger, VERSION};
+use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger};
 use stormglass_format::scenario::{
     EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
 };
@@ -45,7 +45,7 @@ fn fault_at(millis: u64, role: Role, number: u32, action: PlannedAction) -> Plan
 
 fn setup(scenario: &Arc<Scenario>, faults: &[PlannedFault]) -> Setup {
     let plan = Plan {
-        version: VERSION,
+        version: 1,
         scenario: scenario.name.clone(),
         seed: 7,
         operations: Vec::new(),

@@ -120,10 +120,11 @@ fn medium_state_counts_across_checkpoints_and_tuples_do_not() {
         why_inconclusive(&run(Runaway::AccumulatesKeys, input)),
         Why::MemoryLimit { .. }
     ));
-    // All tuples together exceed the limit, but those between two checkpoints do not.
+    // All tuples together exceed the limit, but those between two checkpoints do not. The outputs
+    // stay, and take 14 MB of it.
     for recovery in ["checkpoints", "changelog", "acking", "stateful-bolts"] {
         let (recovery, guarantee) = (format!("recovery={recovery}"), "guarantee=at-least-once");
-        let settings = ["limits.memory=3MB", "fault=[]", "chaos=[]", &recovery, guarantee];
+        let settings = ["limits.memory=17MB", "fault=[]", "chaos=[]", &recovery, guarantee];
         assert_passes(&setup(&scenario("word-count", &settings), 0).run());
     }
 }

@@ -27,9 +27,13 @@ const SECRET_ENDINGS: &str = "pass pw auth cookie sas";
 const HARMLESS_ENDINGS: &str = "ttl length size count limit timeout interval ms secs seconds \
     minutes hours days enabled type format mode file path dir provider class field column table \
     topic pattern regex separator delimiter address symbol";
+/// Variables of the environment that end in `_KEY`, but name a column.
+const COLUMN_KEYS: [&str; 5] =
+    ["PARTITION_KEY", "PRIMARY_KEY", "SORT_KEY", "JOIN_KEY", "GROUP_KEY"];
 /// A password within an address, a header, JAAS or JSON. `NAME` stands for `SECRET_NAMES`.
 const IN_VALUE: &str = concat!(
     r"(?i)://[^/:\s]*:(\S+)@|https?://([^/:\s]+)@|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|",
+    r"\b\w+:(\S+)@(?:tcp|unix)\(|",
     r"\b(?:bearer|authorization:\s*\w+)\s+([\w.~+/=-]+)|^basic\s+([\w+/=]{8,})$|",
     r"(?:(?:NAME)(?:or)?d?s?(?:[._-]?key)?|signature|\bsig|\bpass|[?&]key)",
     r#"(?:"\s*:\s*"([^"]+)|\s*=\s*"([^"]+)|=\{([^}]+)|=([^&;\s]+))"#,
@@ -57,7 +61,7 @@ pub fn may_have_secret(text: &str) -> bool {
     let joined = text.to_ascii_lowercase().replace(['.', '_', '-'], "");
     let names = SECRET_NAMES.replace(' ', "");
     let mut marks = names.split('|').chain(SECRET_ENDINGS.split(' ')).chain(VALUE_MARKS);
-    marks.any(|mark| joined.contains(mark))
+    marks.any(|mark| joined.contains(mark)) || text.contains("_KEY") || text.contains("_PAT")
 }
 
 /// Whether an option, a setting or a placeholder with this name holds a secret.
@@ -70,6 +74,12 @@ pub fn is_secret_name(name: &str) -> bool {
     let joined = harmless.iter().fold(words.concat(), |joined, part| joined.replace(part, ""));
     let has_part = SECRET_NAMES.replace(' ', "").split('|').any(|part| joined.contains(part));
     ends_in(SECRET_ENDINGS) || has_part && !ends_in(HARMLESS_ENDINGS)
+}
+
+/// Whether a variable of the environment with this name holds a secret.
+pub fn is_secret_variable(name: &str) -> bool {
+    let is_key = name.ends_with("_KEY") && !COLUMN_KEYS.iter().any(|key| name.ends_with(key));
+    is_key || name.ends_with("_PAT") || is_secret_name(name)
 }
 
 /// Compiles one of the patterns above, after expanding `NAME` and `GAP`.

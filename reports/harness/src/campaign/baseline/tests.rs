@@ -1,14 +1,7 @@
 //! Tests of the text of a baseline.
 
+use super::text::is_baseline;
 use super::*;
-
-#[test]
-fn version_1_keeps_its_names_and_comments() {
-    let old = "# Ours\nwrong: expected-rows at totals # since May\n\n  pay: no-loss\n";
-    let new =
-        "# version 2\n# Ours\n**/wrong: expected-rows at totals # since May\n\n**/pay: no-loss\n";
-    assert_eq!(from_version_1(old), new);
-}
 
 #[test]
 fn an_update_changes_only_the_lines_of_its_job() {
@@ -24,6 +17,8 @@ fn an_update_changes_only_the_lines_of_its_job() {
 fn other_files_with_colons_are_no_baselines() {
     assert!(is_baseline("known.txt".as_ref(), "pay: no-loss at publish # since May\n"));
     assert!(is_baseline("known.yaml".as_ref(), &format!("{HEADER}\npay: no-loss\n")));
+    assert!(!is_baseline("notes.txt".as_ref(), "Note: fix the thing\n"));
+    assert!(!is_baseline("README.md".as_ref(), "# Title\n"));
     assert!(!is_baseline("config.yaml".as_ref(), "state.backend: rocksdb\n"));
     assert!(!is_baseline("orders.jsonl".as_ref(), "{\"id\": 1}\n"));
 }

@@ -11,8 +11,8 @@ use stormglass_topologies::Registry;
 /// Stormglass's own engine.
 pub(super) struct CheckedJob<'a> {
     pub(super) parsed: &'a ScenarioScript,
-    /// The user's script, also if `parsed` is a stub.
-    pub(super) text: &'a str,
+    /// The user's script, also if `parsed` is a stub, in the form that findings may contain.
+    pub(super) text: String,
     pub(super) flink: Option<FlinkScript<'a>>,
     /// Set if there is no batch result, so that Flink is compared only with its own run without
     /// faults.
@@ -23,11 +23,11 @@ impl<'a> CheckedJob<'a> {
     /// Loads the script of `scenario`, which must have one.
     pub(super) fn load(scenario: &'a Scenario, registry: &Registry) -> Result<Self, Diagnostic> {
         let parsed = scenario.origin.script().expect("`with_script` has checked it");
-        let text = scenario.origin.hosted_script().unwrap_or(parsed.text());
+        let (_, text) = scenario.origin.shareable_script().expect("there is a script");
         let why_no_batch_result = scenario.why_no_batch_result();
         let flink = load_script(scenario, registry.flink_host())?.map(|job| FlinkScript {
             job,
-            text,
+            text: text.clone(),
             script: parsed.script(),
             is_planned: parsed.unplanned.is_none(),
             has_batch_result: why_no_batch_result.is_none(),

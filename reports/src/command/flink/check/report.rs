@@ -410,7 +410,7 @@ impl ReportedHazard {
             remedy,
             remedy_tried: offered.is_some(),
             cured_script: offered.map(|remedy| remedy.script.clone()),
-            case: recorded_case(parsed.script(), job.text, &finding.case),
+            case: recorded_case(parsed.script(), &job.text, &finding.case),
         }
     }
 }

@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stormglass_flink::hazard_search::{CheckBasis, CheckCase, CheckFinding};
-use stormglass_flink_rules::{HazardKind, effective_text};
-use stormglass_format::host::Hosting;
+use stormglass_flink_rules::HazardKind;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_runner::case_header::CaseHeader;
@@ -42,10 +41,6 @@ pub(crate) fn case_json(
         remedy: reported.remedy_sentence.clone(),
     };
     let mut file = reported.case.clone();
-    if let Some((parsed, text)) = scenario.origin.script().zip(file["script"].as_str()) {
-        file["script"] =
-            effective_text(text, parsed.script(), scenario.hosting() == Hosting::Script).into();
-    }
     file["finding"] = json!({ "check": saved });
     header_of(reported).to_json(&to_json(&file))
 }

@@ -16,6 +16,7 @@ use crate::figure::Drawing;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
+    #[serde(default)]
     pub(super) version: u32,
     /// Name and version of Stormglass that ran the sweep.
     pub(super) program: String,
@@ -76,10 +77,6 @@ impl Manifest {
 
 impl folder::Manifest for Manifest {
     const KIND: &'static str = "sweep";
-
-    fn version(&self) -> u32 {
-        self.version
-    }
 
     fn resume_conflict(&self, other: &Manifest) -> Option<String> {
         if self.shard != other.shard {

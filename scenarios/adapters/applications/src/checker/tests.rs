@@ -22,6 +22,7 @@ fn job(guarantee: Guarantee) -> ApplicationJob {
         name: "job".into(),
         executable: Executable::Command { line: "job".into(), ports: Vec::new() },
         variables: BTreeMap::new(),
+        secrets: Default::default(),
         inputs: vec![InputTopic { lines: vec!["a".into()], ..InputTopic::default() }],
         instances: 2,
         next: Vec::new(),

@@ -77,8 +77,18 @@ impl Encoder<'_> {
             Schema::Record(record) => {
                 let object: Object<'_> = serde_json::from_str(json).map_err(mismatch)?;
                 let mut bytes = Vec::new();
+                let is_field =
+                    |key: &&String| record.fields.iter().any(|field| field.name == **key);
+                let unknown = Vec::from_iter(object.keys().filter(|key| !is_field(key)));
                 for field in &record.fields {
                     let given = object.get(&field.name).map(ToString::to_string);
+                    // The default must not replace a column with another name.
+                    let is_alike = |key: &&&String| key.eq_ignore_ascii_case(&field.name);
+                    if given.is_none()
+                        && let Some(key) = unknown.iter().find(is_alike)
+                    {
+                        return Err(format!("rename `{key}` to `{}`", field.name).into());
+                    }
                     let json = given.or(field.default.as_ref().map(ToString::to_string));
                     let json = json.ok_or_else(|| format!("it has no field `{}`", field.name))?;
                     let value = self.value(&json, &field.schema);
@@ -164,6 +174,14 @@ impl Encoder<'_> {
             S::Long => Value::Long(text.parse().ok()?),
             S::Float | S::Double => Value::Double(text.parse().ok()?),
             S::Bytes if self.has_byte_texts && string.is_some() => Value::Bytes(bytes()?),
+            // These three characters are as likely bytes as digits.
+            S::Decimal(_)
+                if self.has_byte_texts
+                    && string.is_some()
+                    && matches!(text.as_bytes(), [b'0'..=b'9', b'.', b'0'..=b'9']) =>
+            {
+                return None;
+            }
             S::Decimal(_) if string.is_some() && self.is_decimal_in_bytes(text) => {
                 Value::Bytes(bytes()?)
             }

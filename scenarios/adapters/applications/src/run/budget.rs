@@ -21,12 +21,6 @@ pub(super) const HTTP_COPIES: u64 = 4;
 /// several topics, and again after a fault.
 const INPUT_COPIES: u64 = 16;
 
-/// Returns the budget of a run with this input.
-pub(super) fn for_input(input: &[InputRecord]) -> Budget {
-    let bytes: u64 = input.iter().map(|input| record_footprint(&input.record)).sum();
-    Budget::new(MAX_APPLICATION_MEMORY + INPUT_COPIES * bytes)
-}
-
 fn record_footprint(record: &TopicRecord) -> u64 {
     let texts = [&record.key, &record.value].into_iter().flatten().map(|text| footprint(text));
     let headers = record.headers.iter().map(|(name, value)| (name.len() + value.len()) as u64);
@@ -34,6 +28,12 @@ fn record_footprint(record: &TopicRecord) -> u64 {
 }
 
 impl Run<'_> {
+    /// Returns the budget of a run with this input.
+    pub(super) fn budget_for(input: &[InputRecord]) -> Budget {
+        let bytes: u64 = input.iter().map(|input| record_footprint(&input.record)).sum();
+        Budget::new(MAX_APPLICATION_MEMORY + INPUT_COPIES * bytes)
+    }
+
     /// Charges the records of an appended batch. Its request says little, as it can be compressed.
     pub(super) fn charge_batch(&mut self, first: &Position) {
         let place =

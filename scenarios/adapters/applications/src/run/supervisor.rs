@@ -195,7 +195,10 @@ impl Run<'_> {
                 .fold(text.to_string(), |text, (mark, value)| text.replace(mark, value))
         };
         let filled = |(name, value): (&String, &String)| (name.clone(), fill(value));
-        variables.extend(self.job.variables.iter().map(filled));
+        let mut secrets = self.job.secrets.clone();
+        for (name, value) in &self.job.variables {
+            variables.push((name.clone(), secrets.reveal(&fill(value))));
+        }
         let next = (instance % self.job.stages()).checked_sub(1).map(|stage| &self.job.next[stage]);
         match &self.job.executable {
             Executable::Command { line, .. } => Launch {

@@ -37,7 +37,7 @@ const SINGLE_CHAIN_DIVISOR: usize = 4;
 #[derive(Debug)]
 pub struct FlinkScript<'a> {
     pub job: Arc<LoadedJob>,
-    pub text: &'a str,
+    pub text: String,
     /// Unless `is_planned`, a stub that reads and writes the same tables.
     pub script: &'a Script,
     /// Whether our engine has planned the queries, too.
@@ -60,7 +60,7 @@ impl FlinkScript<'_> {
         on_trial: &(dyn Fn(&str, CheckTrial) + Sync),
     ) -> Result<Vec<SinkCheck>, SettingsError> {
         let built_in = match self.is_planned {
-            true => search_hazards(self.script, self.text, data, seeds, asked, threads, on_trial)?,
+            true => search_hazards(self.script, &self.text, data, seeds, asked, threads, on_trial)?,
             false => {
                 let inserts =
                     self.script.job.inserts.iter().filter(|insert| self.is_on_flink(insert));
@@ -90,7 +90,7 @@ impl FlinkScript<'_> {
                         on_trial(&title, trial);
                         effort(trial, seeds.start, seeds_per_sink / divisor)
                     };
-                    check.add_trials(&subject, self.text, &effort);
+                    check.add_trials(&subject, &self.text, &effort);
                     check.obstacle = hosted.obstacle.get().map(HostFailure::to_string);
                 }
             }
@@ -151,7 +151,7 @@ impl FlinkScript<'_> {
         let mut subject =
             Subject { hosted: Some(hosted), basis, is_planned, ..Subject::new(script)? };
         if !is_planned {
-            subject.guess_demands(self.text);
+            subject.guess_demands(&self.text);
         }
         Ok(subject)
     }

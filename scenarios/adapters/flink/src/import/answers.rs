@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use stormglass_flink_rules::options::table::{self, FlinkOption};
 use stormglass_format::problem::Diagnostic;
+use stormglass_runner::stored::Format;
 use stormglass_sql_plan::FlinkVersion;
 
 use crate::config::FlinkConfig;
@@ -27,6 +28,8 @@ pub(super) const CONFIG_PATH: &str = "/jobmanager/config";
 /// The replies about one job.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Recording {
+    #[serde(default)]
+    pub(super) version: u32,
     pub(super) job_id: String,
     #[serde(flatten)]
     pub(super) latest: Answers,
@@ -165,6 +168,7 @@ impl Recording {
     /// If the text is no recording, or that of another job.
     pub fn parse(json: &str, wanted: Option<&str>) -> Result<Recording, Diagnostic> {
         let problem = |message: String| Diagnostic::new("", message);
+        Format::FlinkAnswers.version_of_json(json).map_err(problem)?;
         let recording: Recording = serde_json::from_str(json).map_err(|error| {
             problem(format!("this file was not written by `import flink` (line {})", error.line()))
                 .help("name an answers.json, or an address that begins with http:// or https://")
@@ -184,7 +188,12 @@ impl Recording {
     pub fn without_secrets(self) -> Recording {
         let readings = self.earlier.into_iter();
         let earlier = readings.map(|(name, answers)| (name, answers.without_secrets())).collect();
-        Recording { job_id: self.job_id, latest: self.latest.without_secrets(), earlier }
+        Recording {
+            version: Format::FlinkAnswers.version(),
+            job_id: self.job_id,
+            latest: self.latest.without_secrets(),
+            earlier,
+        }
     }
 }
 

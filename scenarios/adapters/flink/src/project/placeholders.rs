@@ -10,7 +10,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::secrets::{Secrets, hide_value};
 use stormglass_format::yaml::error_at;
-use stormglass_sql_plan::{is_secret_name, redact_secrets, secrets_in_value};
+use stormglass_sql_plan::{is_secret_name, is_secret_variable, redact_secrets, secrets_in_value};
 
 use super::regex;
 
@@ -36,16 +36,6 @@ const OPTIONS: &str = concat!(
 );
 /// A comment, an option, a placeholder or a comma in such a list.
 const OPTION: &str = r"--.*|(?P<option>'[^']*'\s*=\s*'(?:[^']|'')*')|(?P<other>\$\{[^}]*\}|,)";
-
-/// Variables of the environment that end in `_KEY`, but name a column.
-const COLUMN_KEYS: [&str; 5] =
-    ["PARTITION_KEY", "PRIMARY_KEY", "SORT_KEY", "JOIN_KEY", "GROUP_KEY"];
-
-/// Whether the name of an environment variable looks like a CI credential.
-fn is_credential(name: &str) -> bool {
-    name.ends_with("_PAT")
-        || name.ends_with("_KEY") && !COLUMN_KEYS.iter().any(|key| name.ends_with(key))
-}
 
 /// The values of placeholders, and the record of their use.
 pub struct Variables<'a> {
@@ -95,7 +85,7 @@ impl<'a> Variables<'a> {
     /// Returns the variables of the environment whose values a report can show.
     pub fn exposed(&self) -> BTreeSet<String> {
         let shown = self.from_environment.intersection(&self.shown);
-        shown.filter(|name| !is_secret_name(name) && !is_credential(name)).cloned().collect()
+        shown.filter(|name| !is_secret_variable(name)).cloned().collect()
     }
 
     /// Records the placeholders of a text from which the secrets have been removed.
@@ -125,7 +115,7 @@ impl<'a> Variables<'a> {
         };
         let hide = |secrets: &mut Secrets| {
             let value = value.as_deref()?;
-            Some(match self.from_environment.contains(name) && is_credential(name) {
+            Some(match self.from_environment.contains(name) && is_secret_variable(name) {
                 true => secrets.hide(name, value),
                 false => hide_value(name, value, secrets),
             })

@@ -67,6 +67,11 @@ impl<'a> SampleCsvParser<'a> {
     fn convert(&self, columns: &[Column], row: &mut Record) -> Result<(), String> {
         let mut fields: BTreeMap<_, Option<Cow<'_, str>>> = BTreeMap::new();
         for ((name, ty), mut cell) in columns.iter().zip(CsvFields::new(&row.text)) {
+            if cell.as_deref() == Some("\\N") {
+                return Err(format!(
+                    "`{name}` is `\\N`, which may mean null: export null as nothing"
+                ));
+            }
             if let (Some(ty), Some(text)) = (ty, &mut cell) {
                 self.writer
                     .respell(text, *ty)

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::de::IgnoredAny;
-use serde_bytes::ByteBuf;
-use serde_json::Deserializer;
 use stormglass_format::scenario::InputSource;
-use stormglass_sql_plan::{ColumnOrigin, TableDescription};
+use stormglass_sql_plan::{ColumnOrigin, TableDescription, is_secret_name};
 
 use super::Sample;
 use super::options::{csv_delimiter, declares};
 use crate::file::has_ending;
+use crate::file::tool_output::{entries, is_kcat, is_notice, parts};
 use crate::file::whole_record::{self, WholeRecord};
 
 /// The fields before the headers, in the order of Kafka's `DefaultMessageFormatter`.
@@ -24,14 +23,6 @@ const LABELS: [&str; 7] = [
     "Epoch:",
 ];
 const NO_HEADERS: &[u8] = b"NO_HEADERS";
-/// Beginnings of the lines that the tools print among the records.
-const NOTICES: [&str; 5] = [
-    "% Reached end of topic ",
-    "% Auto-selecting ",
-    "Processed a total of ",
-    "Option --property is deprecated",
-    "The consumer rebalance protocol (KIP-848)",
-];
 /// Number of lines by which a dump is recognised.
 const EXAMINED_LINES: usize = 20;
 
@@ -53,10 +44,6 @@ pub struct ConsoleLayout {
     labels: usize,
     has_headers: bool,
     has_key: bool,
-}
-
-pub(crate) fn is_notice(line: &[u8]) -> bool {
-    !line.starts_with(b"{") && NOTICES.iter().any(|start| line.starts_with(start.as_bytes()))
 }
 
 fn is_record(line: &[u8]) -> bool {
@@ -114,6 +101,21 @@ impl DumpFormat {
         record.map(Some)
     }
 
+    /// Returns the line of a record without its headers, or `None` if it has no place for them.
+    pub(super) fn without_headers(self, line: &[u8]) -> Option<Vec<u8>> {
+        let (headers, empty) = match self {
+            DumpFormat::Console(ConsoleLayout { has_headers: false, .. }) => return None,
+            DumpFormat::Console(layout) => (line.split(is_tab).nth(layout.labels)?, NO_HEADERS),
+            DumpFormat::WholeRecords | DumpFormat::Kcat => {
+                let parts = parts(line)?;
+                let entry = parts.chunks(2).find(|entry| entry[0] == b"\"headers\"")?;
+                (*entry.get(1)?, &b"{}"[..])
+            }
+        };
+        let start = line.element_offset(headers.first()?)?;
+        Some([&line[..start], empty, &line[start + headers.len()..]].concat())
+    }
+
     pub(super) fn has_keys(self) -> bool {
         !matches!(self, DumpFormat::Console(ConsoleLayout { has_key: false, .. }))
     }
@@ -131,13 +133,6 @@ impl DumpFormat {
     }
 }
 
-pub(crate) fn is_kcat(line: &[u8]) -> bool {
-    let fields = BTreeMap::from_iter(entries(line).unwrap_or_default());
-    let has = |field: &str| fields.contains_key(field);
-    ["topic", "partition", "offset", "key", "payload"].into_iter().all(has)
-        && (has("tstype") || has("broker"))
-}
-
 /// Whether a line uses Avro's JSON encoding of unions: a scalar column has a value such as
 /// `{"string": "x"}`, or a change event's row is nested under its type name.
 fn has_union(line: &[u8], table: Option<&TableDescription>) -> bool {
@@ -151,35 +146,6 @@ fn has_union(line: &[u8], table: Option<&TableDescription>) -> bool {
     in_event.any(|(name, _)| name.ends_with(".Value"))
         || objects
             .any(|object| object.len() == 1 && types.iter().any(|name| object.contains_key(*name)))
-}
-
-/// Splits a JSON object, or an array in which names and values alternate. A value is `None` for
-/// null, the bytes of a string, or else its JSON.
-///
-/// This works on bytes, because kcat copies those of a binary value into its strings.
-fn entries(json: &[u8]) -> Option<Vec<(String, Option<Vec<u8>>)>> {
-    serde_json::from_slice::<IgnoredAny>(json).ok()?;
-    let mut rest = json.trim_ascii();
-    let mut parts = Vec::new();
-    // Each part follows a bracket, a colon or a comma.
-    while let [b'{' | b'[' | b':' | b',', after @ ..] = rest
-        && let mut values = Deserializer::from_slice(after).into_iter::<IgnoredAny>()
-        && let Some(Ok(_)) = values.next()
-    {
-        let (part, after) = after.split_at(values.byte_offset());
-        parts.push(match part.trim_ascii() {
-            b"null" => None,
-            part @ [b'"', ..] => Some(serde_json::from_slice::<ByteBuf>(part).ok()?.into_vec()),
-            part => Some(part.to_vec()),
-        });
-        rest = after.trim_ascii_start();
-    }
-    let mut parts = parts.into_iter();
-    let mut entries = Vec::new();
-    while let Some(name) = parts.next() {
-        entries.push((String::from_utf8(name?).ok()?, parts.next()?));
-    }
-    Some(entries)
 }
 
 fn parse_kcat(line: &[u8]) -> Result<WholeRecord, String> {
@@ -283,13 +249,18 @@ impl ConsoleLayout {
         let reads_headers = columns().any(|column| {
             matches!(&column.origin, ColumnOrigin::Metadata { key, .. } if key == "headers")
         });
+        // Several pairs, or a credential, are headers, unless the table can only want a key.
+        let is_no_key = |field: &[u8]| {
+            let headers = console_headers(field).unwrap_or_default();
+            let has_secret = headers.iter().any(|(name, _)| is_secret_name(name));
+            (headers.len() > 1 || has_secret) && (reads_headers || !reads_key)
+        };
         let unlabelled_count = before.len() - labels;
         let has_headers = unlabelled_count > 0
             && (unlabelled().any(|field| field == NO_HEADERS)
                 || unlabelled_count > 1
-                || reads_headers
-                    && !reads_key
-                    && unlabelled().all(|field| console_headers(field).is_some()));
+                || unlabelled().all(|field| console_headers(field).is_some())
+                    && (reads_headers && !reads_key || unlabelled().any(is_no_key)));
         Some(ConsoleLayout {
             labels,
             has_headers,

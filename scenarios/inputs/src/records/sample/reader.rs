@@ -10,7 +10,7 @@ use stormglass_sql_plan::{TableCodec, TableConnector, TableDescription};
 use super::csv::SampleCsvParser;
 use super::dump::DumpFormat;
 use super::json::{JsonWriter, from_json};
-use super::options::declares;
+use super::options::{declares, option};
 use super::{COLUMNS_HELP, Sample, SampleFormat};
 use crate::decoding::{Decoders, MessageDecoder, SampleValue};
 use crate::file::fields::RecordFields;
@@ -142,7 +142,16 @@ impl<'a> SampleReader<'a> {
             }
             SampleFormat::Lines(format) => {
                 let convert = move |line| self.checked((self.read_line)(line)?);
-                let parser = JsonlParser { name, format, named: self.named, convert, seen: None };
+                let keeps_invalid = option(self.sample.table, "value", "json.ignore-parse-errors")
+                    .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+                let parser = JsonlParser {
+                    name,
+                    format,
+                    keeps_invalid,
+                    named: self.named,
+                    convert,
+                    seen: None,
+                };
                 Box::new(FileRecords::new(name, file.reader, parser, limit))
             }
             SampleFormat::Dump(dump) => {
@@ -203,6 +212,8 @@ impl<'a> SampleReader<'a> {
         let (mut lines, mut number, mut first_topic) = (ByteLines::new(file.reader), 0, None);
         let mut offsets = Offsets::default();
         let mut is_first = true;
+        // A case leaves out the headers that its job cannot read, and must give the same run.
+        let keeps_headers = self.topic.is_none_or(|topic| topic.script.reads_headers(topic.table));
         let has_one_topic = sample.table.is_none_or(|table| {
             table.option("topic-pattern").is_none() && !table.place.contains(';')
         });
@@ -212,7 +223,10 @@ impl<'a> SampleReader<'a> {
             let Some(line) = lines.next_line().map_err(unreadable)? else { return Ok(None) };
             let error = |why: String, help: &str| sample.error_in_line(number, line, why, help);
             let parsed = dump.parse(line, is_first).map_err(|why| error(why, dump.help()))?;
-            let Some(whole) = parsed else { continue };
+            let Some(mut whole) = parsed else { continue };
+            if !keeps_headers {
+                whole.headers.clear();
+            }
             is_first = false;
             if let Some(topic) = whole.topic.as_ref()
                 && has_one_topic

@@ -56,8 +56,10 @@ pub(super) fn overrides_of_run(drawn: &Scenario) -> Result<Values, Diagnostic> {
 }
 
 impl Case {
-    /// Sets the overrides of this case, which is the result of shrinking `original`.
-    pub(crate) fn inherit_overrides(&mut self, original: &Case) -> Result<(), Diagnostic> {
+    /// Sets the overrides and the omitted headers of this case, which is the result of shrinking
+    /// `original`.
+    pub(crate) fn inherit(&mut self, original: &Case) -> Result<(), Diagnostic> {
+        self.omitted_headers.clone_from(&original.omitted_headers);
         self.overrides =
             differences(&values(&original.scenario()?.origin), &values(&self.scenario()?.origin));
         self.overrides.extend(original.overrides.clone());
@@ -75,7 +77,7 @@ impl Case {
         has_component: &dyn Fn(&str) -> bool,
     ) -> Result<Case, Diagnostic> {
         // The case of a generated job must outlive changes of the generator.
-        let source = job.origin.text_and_settings().filter(|_| job.generate.is_none());
+        let source = job.origin.for_case().filter(|_| job.generate.is_none());
         let Some((text, settings)) = source else { return Ok(self.clone()) };
         let (today, recorded) = (values(&job.origin), values(&self.scenario()?.origin));
         let mut case = Case { secrets: job.origin.secrets(), answers: None, ..self.clone() };
@@ -89,11 +91,13 @@ impl Case {
         if self.shrunk.is_none() {
             let changed = own.filter(|(key, value)| today.get(*key) != Some(*value));
             let changed = changed.map(|(key, value)| format!("{key}={value}"));
-            case.settings = settings.iter().cloned().chain(changed).collect();
+            case.settings = settings.into_iter().chain(changed).collect();
             case.settings.extend(without_draws(job));
-            case.scenario = Lines(text.into());
+            case.scenario = Lines(text);
             return Ok(case);
         }
+        // The text below has those settings of the case that still apply.
+        case.settings.retain(|setting| !self.overrides.contains_key(Override::from(setting).key()));
         let written = values(&job.origin.as_written());
         let kept = today.iter().filter(|(key, _)| match key {
             _ if case.overrides.contains_key(*key) => false,

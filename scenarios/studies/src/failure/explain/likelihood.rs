@@ -1,7 +1,7 @@
 //! Estimates the probability of a failure at successive points of a run, by forking the run there.
 
-use stormglass_runner::likelihood::{self, curve};
-pub use stormglass_runner::likelihood::{ForkResults, inevitable_from};
+use stormglass_runner::failure::likelihood::{self, curve};
+pub use stormglass_runner::failure::likelihood::{ForkResults, inevitable_from};
 use stormglass_sim::time::Instant;
 
 use stormglass_scenarios::outcome::RunOutcome;

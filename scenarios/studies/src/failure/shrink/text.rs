@@ -16,7 +16,8 @@ impl ScenarioKeys {
     /// Returns the keys of the scenario and its overrides, without [`DROPPED_KEYS`]; `None` if the
     /// scenario was built in Rust.
     pub(crate) fn from_source(origin: &SourceText) -> Option<ScenarioKeys> {
-        let entries = origin.document()?.entries().iter();
+        let document = origin.shareable_document()?;
+        let entries = document.entries().iter();
         let retained = entries.filter(|entry| !DROPPED_KEYS.contains(&entry.key.as_str())).cloned();
         Some(ScenarioKeys(TreeNode::table(retained.collect())))
     }
