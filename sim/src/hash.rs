@@ -69,45 +69,9 @@ impl Mixer {
         self.word((x >> 64) as u64);
     }
 
-    /// Hashes a byte string: its length, then its bytes as little-endian words.
-    ///
-    /// A long string is split over four lanes that are combined at the end, because four short
-    /// dependency chains run faster than one long chain.
+    /// Hashes a byte string: its length, then its bytes.
     #[inline]
     pub fn bytes(&mut self, input: &[u8]) {
-        self.word(input.len() as u64);
-        let mut bytes = input;
-        if bytes.len() >= 64 {
-            let mut others = [Mixer::new(); 3];
-            let (rounds, rest) = bytes.as_chunks::<32>();
-            for round in rounds {
-                let (words, _) = round.as_chunks();
-                self.word(u64::from_le_bytes(words[0]));
-                for (other, word) in others.iter_mut().zip(&words[1..]) {
-                    other.word(u64::from_le_bytes(*word));
-                }
-            }
-            let [x, y, z] = others;
-            self.word(x.a ^ y.a.rotate_left(21) ^ z.a.rotate_left(42));
-            self.word(x.b ^ y.b.rotate_left(21) ^ z.b.rotate_left(42));
-            bytes = rest;
-        }
-        let (words, rest) = bytes.as_chunks();
-        words.iter().for_each(|word| self.word(u64::from_le_bytes(*word)));
-        if !rest.is_empty() {
-            // If the input has at least eight bytes, its last word ends with the remainder.
-            let byte_by_byte =
-                || rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
-            self.word(input.last_chunk().map_or_else(byte_by_byte, |last| {
-                u64::from_le_bytes(*last) >> (64 - 8 * rest.len())
-            }));
-        }
-    }
-
-    /// Hashes the contents of a file or a message: the length, then the bytes. Several times faster
-    /// than [`Mixer::bytes`], which cannot change because random draws depend on it.
-    #[inline]
-    pub fn contents(&mut self, input: &[u8]) {
         self.word(input.len() as u64);
         let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
         let (mut words, _) = input.as_chunks();
@@ -223,14 +187,38 @@ pub const fn split_mix(state: &mut u64) -> u64 {
 #[inline(never)] // Callers in crates without optimisation get this crate's code.
 pub fn checksum(contents: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
-    mixer.contents(contents);
+    mixer.bytes(contents);
     mixer.finish64()
 }
 
-/// Returns the fingerprint of a name. Random draws depend on the value.
-pub fn fingerprint(bytes: &[u8]) -> u64 {
+/// Returns the fingerprint of a name or a request. Its values are part of the stored formats: they
+/// key the generated input of cases and snapshots, and the recorded answers of subprocesses.
+pub fn fingerprint(mut bytes: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
-    mixer.bytes(bytes);
+    mixer.word(bytes.len() as u64);
+    if bytes.len() >= 64 {
+        // Four short dependency chains run faster than one long chain.
+        let mut others = [Mixer::new(); 3];
+        let (rounds, rest) = bytes.as_chunks::<32>();
+        for round in rounds {
+            let (words, _) = round.as_chunks();
+            mixer.word(u64::from_le_bytes(words[0]));
+            for (other, word) in others.iter_mut().zip(&words[1..]) {
+                other.word(u64::from_le_bytes(*word));
+            }
+        }
+        let [x, y, z] = others;
+        mixer.word(x.a ^ y.a.rotate_left(21) ^ z.a.rotate_left(42));
+        mixer.word(x.b ^ y.b.rotate_left(21) ^ z.b.rotate_left(42));
+        bytes = rest;
+    }
+    let (words, rest) = bytes.as_chunks();
+    for word in words {
+        mixer.word(u64::from_le_bytes(*word));
+    }
+    if !rest.is_empty() {
+        mixer.word(rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+    }
     mixer.finish64()
 }
 

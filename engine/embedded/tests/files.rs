@@ -107,7 +107,7 @@ fn a_fixed_history_does_the_io_that_is_pinned() {
     let (mut disk, _) = store(25);
     assert_eq!(scan(&mut disk), Ok(25));
     assert_eq!((disk.syncs, disk.written), (62, 1_006_336));
-    assert_eq!(format!("{:016x}", disk.trace.finish64()), "9c9b6146b472c849");
+    assert_eq!(format!("{:016x}", disk.trace.finish64()), "8401ccb2b93e26e4");
 }
 
 /// The store outgrows redb's cache. It is opened anew for its age, and for a changed file.

@@ -30,7 +30,6 @@ pub enum BrokerEvent {
         producer: ProducerKind,
         resent: u64,
         /// Whether the producer does not wait for the followers: `acks` is 0 or 1.
-        #[serde(default)]
         is_leader_only: bool,
     },
     /// Other brokers have taken over the partitions and the coordinators of this one.
@@ -56,7 +55,6 @@ pub enum BrokerEvent {
         first: Position,
         end: u64,
         /// Whether it reads with `read_uncommitted`.
-        #[serde(default)]
         is_uncommitted: bool,
     },
     /// A consumer without a committed offset has asked for the end, and begins there.
@@ -69,7 +67,6 @@ pub enum BrokerEvent {
         next: Position,
         in_transaction: bool,
         /// Whether the request names no member and no generation, so that none is checked.
-        #[serde(default)]
         is_anonymous: bool,
     },
     /// A transaction has timed out, and is aborted.
@@ -119,7 +116,6 @@ pub enum BrokerEvent {
     Unsupported {
         what: String,
         /// Whether the client cannot read its input without it.
-        #[serde(default)]
         is_essential: bool,
     },
 }

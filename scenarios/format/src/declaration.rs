@@ -8,7 +8,6 @@ use serde_json::Value as Json;
 use stormglass_sim::settings::TreeNode;
 use stormglass_topologies::Registry;
 
-use crate::renamed::former_spelling;
 use crate::schema::{DRAWING, STRUCT, annotated_schema, unquoted};
 
 /// The declaration of one key of a scenario table.
@@ -120,8 +119,6 @@ fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     let owner = table[STRUCT].as_str().unwrap_or(id);
     let mut keys =
         Vec::from_iter(properties(table).map(|(key, _)| KeyDeclaration::read(owner, table, key)));
-    // Generated jobs draw the keys in this order.
-    keys.sort_by_cached_key(|declared| former_spelling(&declared.id).into_owned());
     // Each variant is an `if`/`then` schema: a selector key with one value, and its further keys.
     for case in items(&table["allOf"]) {
         let Some((selector, value)) = properties(&case["if"]).next() else { continue };

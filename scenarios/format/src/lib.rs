@@ -9,7 +9,6 @@
 //! * [`units`]: numbers with units.
 //! * [`limits`]: the limits on scenarios and their runs.
 //! * [`problem`]: error messages.
-//! * [`renamed`]: the former names of random streams.
 //! * [`json`]: settings as JSON.
 //! * [`secrets`]: redacts passwords and tokens in settings.
 //! * [`scenario`]: the contents of a scenario.
@@ -37,7 +36,6 @@ pub mod json;
 pub mod limits;
 pub mod plan;
 pub mod problem;
-pub mod renamed;
 pub mod scenario;
 pub mod schema;
 pub mod secrets;

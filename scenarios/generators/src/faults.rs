@@ -14,7 +14,6 @@ use stormglass_api::topology::Topology;
 use stormglass_format::budget::check_budget;
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::scenario::{
     BusyTime, FaultSpec, Generator, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec,
 };
@@ -138,7 +137,7 @@ pub fn submission_times(scenario: &Scenario, seed: u64, duration: Span) -> Vec<I
 /// depends only on the seed and the point's name.
 fn buggify_points(seed: u64, share: Share) -> Vec<BuggifyPoint> {
     let is_enabled = |event: &BuggifyPoint| {
-        let purpose = [stable_fingerprint("buggify point"), fingerprint(event.name().as_bytes())];
+        let purpose = [fingerprint(b"buggify point"), fingerprint(event.name().as_bytes())];
         RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
     };
     BuggifyPoint::ALL.iter().copied().filter(is_enabled).collect()
@@ -150,7 +149,7 @@ struct KeyAllocator(BTreeMap<String, u64>);
 
 impl KeyAllocator {
     fn key(&mut self, name: String) -> Vec<u64> {
-        let hash = stable_fingerprint(&name);
+        let hash = fingerprint(name.as_bytes());
         let count = self.0.entry(name).or_default();
         *count += 1;
         vec![hash, *count]

@@ -47,7 +47,7 @@ impl FrameEncoder {
 fn checksum(file: u64, offset: u64, body: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(file, offset);
-    mixer.contents(body);
+    mixer.bytes(body);
     mixer.finish64()
 }
 

@@ -139,10 +139,8 @@ def decode(kind, value):
 
 
 def decode_time(kind, text):
-    # Before Python 3.11, `fromisoformat` accepts no `Z`, and only 3 or 6 fractional digits.
-    text, _, fraction = text.rstrip("Z").partition(".")
-    if fraction:
-        text += f".{fraction:0<6.6}"
+    # A function gets times without a zone, as from PyFlink.
+    text = text.removesuffix("Z")
     if "STAMP" in kind:
         return datetime.datetime.fromisoformat(text)
     return (datetime.date if kind.startswith("DATE") else datetime.time).fromisoformat(text)

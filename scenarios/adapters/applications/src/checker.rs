@@ -94,7 +94,6 @@ pub struct CheckedRun {
     /// The record accounting of a Storm topology; `None` for a Kafka application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
-    #[serde(default)]
     pub measurements: Measurements,
 }
 

@@ -153,20 +153,16 @@ pub struct ApplicationOutcome {
     /// that it changes, and of [`EFFECTS`].
     pub sinks: BTreeMap<String, Vec<Row>>,
     /// The system of each sink that is no topic.
-    #[serde(default)]
     pub systems: BTreeMap<String, System>,
     /// The names of the systems that it has called since the input began.
-    #[serde(default)]
     pub called: BTreeSet<String>,
     /// Whether the embedded database has taken the place of a server.
-    #[serde(default)]
     pub is_database_embedded: bool,
     /// The logs and the binary files that it has written, which are not compared.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub skipped_files: BTreeSet<String>,
     pub deliveries: Deliveries,
     /// The time at which each input record was appended, and its offset.
-    #[serde(default)]
     pub arrivals: Vec<(Instant, Position)>,
     /// The last lines that instances have printed, without frames of stack traces.
     pub last_lines: Vec<String>,

@@ -77,7 +77,6 @@ pub struct ApplicationPlan {
     /// Whether the input is fed in step: each record waits until the application has committed all
     /// earlier ones, so no fault can change their order. A fault's time counts as if the input
     /// arrived evenly.
-    #[serde(default)]
     pub is_in_step: bool,
     /// The time over which the input arrives, if the job's commit period needs a longer one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

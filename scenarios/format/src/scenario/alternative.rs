@@ -14,7 +14,6 @@ use stormglass_sim::units::Share;
 
 use super::document::parse_shipped;
 use super::overrides::{Alternative, Override};
-use crate::renamed::stable_fingerprint;
 
 /// A choice that each seed makes.
 #[settings]
@@ -101,7 +100,7 @@ impl DrawSpec {
 
     /// Returns the alternative of a seed. Depends only on the seed and the name.
     pub(crate) fn choose(&self, seed: u64) -> &Alternative {
-        let purpose = [fingerprint(b"draw"), stable_fingerprint(&self.name)];
+        let purpose = [fingerprint(b"draw"), fingerprint(self.name.as_bytes())];
         let count = self.one_of.len() as u64;
         let index = match self.in_turn {
             true => seed % count,

@@ -14,7 +14,6 @@ use super::document::{exactly_one, with_variants};
 use super::topology::TopologySettings;
 use super::{EventTriggerSpec, RecoveryMechanism, Role, Target, Time};
 use crate::json;
-use crate::renamed::OPERATION_TIMEOUT;
 
 /// An operation as written in a scenario, with a range of times from which each seed draws one.
 #[derive(Clone, Debug, PartialEq)]
@@ -231,13 +230,13 @@ impl TreeForm for OperationSpec {
 serde_as_tree!(OperationSpec, schema = with_variants::<Written, Operation>);
 
 impl OperationSpec {
-    /// Returns the key of the operation's random stream. Its format must never change.
+    /// Returns the key of the operation's random stream.
     pub fn rng_key(&self) -> String {
         let (when, operation) = (self.at.rng_key(), self.operation.write());
         let mut entries =
             Vec::from([TreeEntry::new("when", when), TreeEntry::new("operation", operation)]);
         if let Some(timeout) = self.timeout {
-            entries.push(TreeEntry::new(OPERATION_TIMEOUT, timeout.write()));
+            entries.push(TreeEntry::new("timeout", timeout.write()));
         }
         json::to_line(&TreeNode::table(entries))
     }

@@ -1,6 +1,5 @@
 //! Keyed random numbers: an independent stream for each fault, operation and generator.
 
-use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::units::{Drawn, Pick, Quantum, Stated};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
@@ -28,7 +27,7 @@ impl KeyedRng {
         child
     }
     pub(super) fn named(&self, name: &str) -> KeyedRng {
-        self.child(stable_fingerprint(name))
+        self.child(fingerprint(name.as_bytes()))
     }
     /// Chooses an item uniformly, or returns `None` if `items` is empty.
     pub(super) fn choose<'t, T>(&self, purpose: &str, items: &'t [T]) -> Option<&'t T> {

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_sim::draw::{Draw, RandomStream};
+use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
 pub use super::choice::Feature;
@@ -330,7 +330,7 @@ impl Draft<'_> {
     ) -> Weighted<T> {
         let mut offer = self.next_offer(dimension, kind);
         for &(name, weight, _) in remaining.iter() {
-            offer.add(name, stable_fingerprint(name), weight);
+            offer.add(name, fingerprint(name.as_bytes()), weight);
         }
         self.random = RandomStream::new(offer.place, &[]);
         remaining.remove((self.chooser)(&offer))
@@ -338,7 +338,8 @@ impl Draft<'_> {
 
     /// Counts a choice, and returns its offer without candidates.
     fn next_offer<'o>(&mut self, dimension: &'o str, kind: OfferKind) -> Offer<'o> {
-        let (id, position) = (stable_fingerprint(dimension), self.job.choices);
+        let id = fingerprint(dimension.as_bytes());
+        let position = self.job.choices;
         let occurrence = self.job.occurrences.entry(id).or_default();
         let place = hash(self.attempt_hash, hash(id, *occurrence));
         *occurrence += 1;

@@ -23,7 +23,10 @@ fn log_fingerprint(log: &InputLog) -> String {
         let mut mixer = Mixer::new();
         mixer.pair(one, other);
         if !text.is_empty() {
-            mixer.bytes(text.as_bytes());
+            mixer.word(text.len() as u64);
+            for word in text.as_bytes().chunks(8) {
+                mixer.word(word.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+            }
         }
         mixer.finish64()
     };

@@ -71,7 +71,7 @@ pub struct GridPoint {
     /// The value in the unit of the axis, if it is numeric.
     pub number: Option<f64>,
     /// The overrides that apply this value to a scenario.
-    #[serde(default, alias = "set")]
+    #[serde(default)]
     pub settings: Vec<Override>,
 }
 

@@ -29,7 +29,7 @@ use super::draws::{DrawnOption, Property, drawn};
 use super::joins::{GROUPED_WINDOW, INTERVAL, OUTER, OUTER_LEFT, PAIRED_WINDOW, RETENTION, SIDES};
 use super::patterns::{EVENTS, SKIP};
 use super::records::{FIELDS, event};
-use super::shapes::{CHANGES, KEYS, NUMBERS, ROWS, TABLE_ROWS, any_key, field};
+use super::shapes::{CHANGES, KEYS, NUMBERS, ROWS, TABLE_ROWS, field};
 use super::windows::{AGGREGATE, COUNTS, EVICTOR, GAP, LATENESS, OFFSET, SIZE, SLIDE, TRIGGER};
 use super::{Columns, KEY, SECOND, Vertex};
 
@@ -172,11 +172,6 @@ pub const OPERATORS: &[BoltKind] = &[
     ),
     kind("look-up-join", 2, Pair, &[Wide], &[OUTER_LEFT, SIDES, TABLE_ROWS, KEYS]),
     kind("table-join", 3, Pair, &[Wide], &[OUTER, SIDES, TABLE_ROWS, KEYS]),
-    // These are never drawn, but saved jobs use them.
-    kind("quarters", 0, Any, &[], &[]),
-    kind("any-key", 0, Any, &[], &[]),
-    kind("event-sourced", 0, Keyed, &[], &[]),
-    kind("absence", 0, Keyed, &[], &[]),
 ];
 
 /// Returns the operator with this name. The kinds "spout", "sink" and "narrow" have none.
@@ -267,25 +262,6 @@ pub(super) fn add_bolt<'b>(
         "temporal-join" => builder.bolt(name, vertex.join(JoinKind::Left).as_of(), tasks),
         "look-up-join" => builder.bolt(name, vertex.join(JoinKind::Inner).look_up(), tasks),
         "table-join" => builder.bolt(name, vertex.join(JoinKind::Left).tables(), tasks),
-        "quarters" => {
-            builder.bolt(name, Transform::map(&FIELDS, |tuple| quartered(event(tuple))), tasks)
-        }
-        "any-key" => {
-            let bolt = Transform::map(KEY, |tuple| vec![any_key(event(tuple)[0], event(tuple)[1])]);
-            builder.bolt(name, bolt, tasks)
-        }
-        "event-sourced" => {
-            let count = |state: &Value, _: &Value| (state.as_int().unwrap_or(0) + 1).into();
-            let bolt =
-                EventSourced::new(KEY, "value", |_, _| vec![true.into()], count).snapshot_every(3);
-            builder.bolt(name, bolt, tasks)
-        }
-        "absence" => {
-            let high = Pattern::begin("high", |event| event.int("value") > 6);
-            let alone = high.not_followed_by("low", |event| event.int("value") < 2);
-            let bolt = alone.within(SECOND).detect(KEY, "time", &["value"]);
-            builder.bolt(name, bolt, tasks)
-        }
         _ => unreachable!("the kind was checked when read"),
     }
 }
@@ -363,11 +339,6 @@ impl Vertex {
 fn rekeyed(tuple: &Tuple<'_>, shift: i64) -> Vec<Value> {
     let [key, value, time] = event(tuple);
     vec![Value::Int((key + value + shift) % 5), field(tuple, "value"), time.into()]
-}
-
-/// Returns an event with a float as its value.
-fn quartered([key, value, time]: [i64; 3]) -> Vec<Value> {
-    vec![key.into(), Value::Float(value as f64 / 4.0), time.into()]
 }
 
 /// Converts the output of any operator to an event with [`FIELDS`].

@@ -32,7 +32,7 @@ pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
     FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
 }
 
-/// The record generators by name. Saved jobs refer to them, so a generator's output must never
+/// The record generators by name. Stored cases refer to them, so a generator's output must never
 /// change.
 pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("grid", |seed, at| Some(Grid::Ties.csv(seed, at))),

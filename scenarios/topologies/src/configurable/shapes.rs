@@ -151,7 +151,7 @@ pub(super) fn field(tuple: &Tuple<'_>, name: &str) -> Value {
 }
 
 /// Returns a key of the type that `selector` picks. "Aa" and "BB" have the same hash code in Java.
-pub(super) fn any_key(key: i64, selector: i64) -> Value {
+fn any_key(key: i64, selector: i64) -> Value {
     match selector.rem_euclid(8) {
         0 => Value::Null,
         1 => (key > 0).into(),

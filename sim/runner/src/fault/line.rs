@@ -11,21 +11,6 @@
 
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode, nearest};
 
-/// Earlier names of actions, and the current ones. Only `reset` is still accepted, in a line.
-const RENAMED: [(&str, &str); 11] = [
-    ("power-loss", "crash-machine"),
-    ("partition", "isolate"),
-    ("loss", "lose-packets"),
-    ("duplicate", "duplicate-packets"),
-    ("delay", "reorder-packets"),
-    ("reset", "break-connections"),
-    ("clock-ahead", "step-clock"),
-    ("clock-behind", "step-clock"),
-    ("clock-drift", "drift-clock"),
-    ("disk-loss", "wipe-and-rejoin"),
-    ("bit-rot", "rot"),
-];
-
 /// Returns the values of the `--fault` options, or an empty list for `--fault none`.
 ///
 /// # Errors
@@ -46,8 +31,7 @@ pub fn without_none(lines: &[String]) -> Result<&[String], String> {
 /// If it is not among them. The error lists them.
 pub fn find_action(name: &str, names: &[&str]) -> Result<usize, SettingsError> {
     names.iter().position(|other| *other == name).ok_or_else(|| {
-        let renamed = RENAMED.iter().find(|(old, new)| *old == name && names.contains(new));
-        let meant = renamed.map(|(_, new)| *new).or(nearest(name, names.iter().copied()));
+        let meant = nearest(name, names.iter().copied());
         let question = meant.map_or(String::new(), |meant| format!("did you mean `{meant}`? "));
         let help = format!("{question}it supports {}", names.join(", "));
         error(format!("this kind of job has no fault `{name}`"), help)

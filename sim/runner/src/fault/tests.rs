@@ -58,8 +58,7 @@ fn short_spellings_are_read_and_not_written() {
 fn errors_quote_the_line_and_name_the_rule() {
     for (line, phrase) in [
         ("", "has no fault ``"),
-        ("disk-loss a at 1s for 1s", "did you mean `wipe-and-rejoin`?"),
-        ("power-loss a at 1s down 1s", "did you mean `crash-machine`?"),
+        ("crash-machin a at 1s down 1s", "did you mean `crash-machine`?"),
         ("tamper a at 1s", "has no fault `tamper`; it supports crash, crash-machine, "),
         ("crash at 1s down 1s", "the key `who` is missing"),
         ("crash a down 1s", "either `at` or `on`"),

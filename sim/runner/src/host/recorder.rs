@@ -151,7 +151,7 @@ impl Recorder {
 
     /// Adds a text to the journal and to the digest.
     pub(crate) fn record(&mut self, reporter: Reporter, kind: EntryKind, text: &str) {
-        self.digest.contents(text.as_bytes());
+        self.digest.bytes(text.as_bytes());
         self.log(reporter, kind, text);
     }
 

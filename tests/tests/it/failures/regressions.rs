@@ -8,8 +8,16 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
+use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
+
+/// Returns a saved run of a shipped scenario. Unlike its seed, it keeps its faults.
+fn saved(name: &str) -> Setup {
+    let path = format!("{}/cases/seeds/{name}.case.json", env!("CARGO_MANIFEST_DIR"));
+    let case = Case::from_json(&std::fs::read_to_string(&path).unwrap(), &path).unwrap();
+    case.setup(&Registry::default(), &catalog::file).unwrap()
+}
 
 /// Runs a 20 s word count with these faults.
 fn run(faults: &str) -> RunOutcome {
@@ -113,8 +121,7 @@ fn a_commit_is_reported_once_across_a_sink_system_crash() {
 /// again.
 #[test]
 fn a_new_coordinator_reports_completed_checkpoints() {
-    let scenario = Arc::new(catalog::load("storm", &[] as &[&str]).expect("in the catalog"));
-    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1871).expect("a run");
+    let setup = saved("storm-1871");
     assert_eq!(setup.run().verdict, Verdict::Passed);
 }
 
@@ -260,8 +267,7 @@ fn copies_of_tasks_count_for_the_load_of_their_worker() {
 /// checkers had discarded that checkpoint and reported duplicates. These now have a named outcome.
 #[test]
 fn a_job_goes_back_from_an_unreadable_savepoint() {
-    let scenario = Arc::new(catalog::load("replicated", &[] as &[&str]).expect("in the catalog"));
-    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 30_245).expect("a run");
+    let setup = saved("replicated-30245");
     let outcome = setup.run();
     assert!(outcome.violations().is_empty(), "{outcome:#?}");
     assert!(outcome.record_outcomes.count(OutcomeRule::DestroyedCheckpoint) > 0);

@@ -122,7 +122,7 @@ fn an_override_changes_a_key_of_a_line() {
 #[test]
 fn errors_quote_the_line() {
     for (line, phrase) in [
-        ("disk-loss store at 50% for 1s", "did you mean `wipe-and-rejoin`?"),
+        ("wipe-and-rejion store at 50% for 1s", "did you mean `wipe-and-rejoin`?"),
         ("pause store at 50% fro 1s", "did you mean `for`?"),
         ("pause store at 50%", "the key `for` is missing"),
         ("pause store at 50% for 1", "`1`"),
