@@ -10,15 +10,15 @@ pub struct Limit {
     pub name: &'static str,
     /// The largest value that is accepted.
     pub value: u64,
-    /// What `value` counts, in the plural.
+    /// The unit of `value`, in the plural.
     pub unit: &'static str,
-    /// What happens to a larger value.
+    /// The outcome for a larger value.
     pub beyond: Beyond,
     /// The documentation comment of the constant.
     pub description: &'static str,
 }
 
-/// What happens beyond a limit.
+/// The outcome of exceeding a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beyond {
     /// The command refuses its input before the first run.

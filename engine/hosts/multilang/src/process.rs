@@ -20,9 +20,9 @@ use crate::unix as system;
 use crate::unsupported as system;
 
 stormglass_sim::limits! {
-    /// What a spout, a bolt or a function in another language writes for one request.
+    /// The output of a spout, a bolt or a function in another language for one request.
     MAX_SUBPROCESS_ANSWER: usize = 8, "MB", JobError;
-    /// What a jar writes while the virtual clock stands still.
+    /// The output of a jar while the virtual clock stands still.
     MAX_JVM_ANSWER: usize = 512, "MB", Inconclusive;
     /// One line that an application prints.
     MAX_PRINTED_LINE: usize = 16, "MB", Inconclusive;

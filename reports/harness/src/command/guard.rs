@@ -37,7 +37,7 @@ fn running() -> MutexGuard<'static, Vec<OutputPath>> {
     RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What an option writes.
+/// The kind of output that an option writes.
 #[derive(Clone, Copy)]
 enum OutputKind {
     File(FileKind),

@@ -97,7 +97,9 @@ pub(super) fn check_whole_job(
     job: Option<Options>,
     kinds: &Kinds,
 ) -> Option<PinnedResult> {
-    let (seed, options, invariant) = (seed?, job?, file.header.invariant.as_deref()?);
+    let seed = seed?;
+    let options = job?;
+    let invariant = file.header.invariant.as_deref()?;
     let jobs = kinds.open(&options.job_name(), &options);
     let runs = jobs.and_then(|jobs| jobs.iter().map(|job| job.rerun(seed)).collect());
     let runs: Vec<Box<dyn Run>> = match runs {

@@ -87,7 +87,8 @@ impl JobRun {
             let mut case = Case::new(&scenario, &outcome)?;
             files::copies::add_to(&mut case, &scenario, inputs, registry);
             let case = files::case_text(case, Kind::Sql.name());
-            let (job, path) = (scenario.name.clone(), files::case_path(&scenario, &outcome));
+            let job = scenario.name.clone();
+            let path = files::case_path(&scenario, &outcome);
             failure = Some(FailedRun { job, findings, part, case, path });
         }
         let harmful_outcomes = outcome
