@@ -74,8 +74,8 @@ pub fn count_lines(lines: &[u8]) -> usize {
 pub struct LineDecoder {
     has_begun: bool,
     transcoder: Option<Decoder>,
-    /// Whether lines end with CR alone. `None` before the first line end.
-    has_cr_ends: Option<bool>,
+    /// `None` before the first line end.
+    line_end: Option<LineEnd>,
     /// The incomplete last line.
     rest: Vec<u8>,
     /// Number of lines before `rest`.
@@ -97,7 +97,8 @@ impl LineDecoder {
         let is_valid = self.transcode(bytes, is_last);
         let is_last = is_last || !is_valid;
         self.convert_line_ends(is_last);
-        let complete = memchr::memrchr(b'\n', &self.rest).map_or(0, |at| at + 1);
+        let last_end = self.line_end.and(memchr::memrchr(b'\n', &self.rest));
+        let complete = last_end.map_or(0, |at| at + 1);
         let lines = if is_last { &self.rest[..] } else { &self.rest[..complete] };
         let mut start = 0;
         // Files that were joined with `cat` keep their marks.
@@ -131,19 +132,44 @@ impl LineDecoder {
     }
 
     fn convert_line_ends(&mut self, is_last: bool) {
-        // The last byte can be the first half of CRLF.
-        let known = self.rest.len().saturating_sub(usize::from(!is_last));
-        let is_cr = |rest: &[u8]| rest.starts_with(b"\r") && !rest.starts_with(b"\r\n");
-        if self.has_cr_ends.is_none() {
+        // The last two bytes can be the start of a line end.
+        let known = self.rest.len().saturating_sub(if is_last { 0 } else { 2 });
+        if self.line_end.is_none() {
             let first_end = memchr::memchr2(b'\r', b'\n', &self.rest[..known]);
-            self.has_cr_ends = first_end.map(|at| is_cr(&self.rest[at..]));
+            self.line_end = first_end.map(|at| LineEnd::at_start_of(&self.rest[at..]));
         }
-        if self.has_cr_ends == Some(true) {
-            for at in 0..known {
-                if is_cr(&self.rest[at..]) {
-                    self.rest[at] = b'\n';
+        match self.line_end {
+            Some(LineEnd::Cr) => {
+                for at in 0..known {
+                    if self.rest[at] == b'\r' && self.rest.get(at + 1) != Some(&b'\n') {
+                        self.rest[at] = b'\n';
+                    }
                 }
             }
+            Some(LineEnd::CrCrLf) => {
+                let is_kept = |at: &usize| !self.rest[*at..].starts_with(b"\r\r\n");
+                self.rest = (0..self.rest.len()).filter(is_kept).map(|at| self.rest[at]).collect();
+            }
+            Some(LineEnd::LfOrCrLf) | None => {}
+        }
+    }
+}
+
+/// The bytes that end the lines of a file.
+#[derive(Clone, Copy, Debug)]
+enum LineEnd {
+    LfOrCrLf,
+    Cr,
+    /// Windows adds a CR to the CRLF of a program that writes in text mode, as Python's `csv` does.
+    CrCrLf,
+}
+
+impl LineEnd {
+    fn at_start_of(bytes: &[u8]) -> LineEnd {
+        match bytes {
+            [b'\n', ..] | [b'\r', b'\n', ..] => LineEnd::LfOrCrLf,
+            [b'\r', b'\r', b'\n', ..] => LineEnd::CrCrLf,
+            _ => LineEnd::Cr,
         }
     }
 }

@@ -8,7 +8,7 @@ fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 
 #[test]
 fn each_way_to_save_a_file_gives_its_text_wherever_it_is_cut() {
-    for end in ["\n", "\r\n", "\r"] {
+    for end in ["\n", "\r\n", "\r", "\r\r\n"] {
         let text = TEXT.replace('\n', end);
         let marked = format!("\u{feff}{text}");
         let little = utf16(&marked, u16::to_le_bytes);
