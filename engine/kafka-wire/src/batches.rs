@@ -1,13 +1,13 @@
 //! Encoding and decoding of Kafka record batches.
 //!
-//! The broker model, which stores the records, keeps only one header per name, so consumers receive
-//! the original bytes of a batch, as its producer sent them.
+//! The decoder keeps only one header per name, so consumers receive the original bytes of a batch,
+//! as its producer sent them.
 
 use std::io::Read;
 use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::records::{
     Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
@@ -17,7 +17,7 @@ use stormglass_connectors::kafka::model::record::{
     BatchContent, Marker, StoredBatch, StoredRecord, TopicRecord,
 };
 
-use crate::fields::{producer, text};
+use crate::fields::producer;
 
 /// Maximum size of a batch after decompression.
 const MAX_BYTES: usize = 8 << 20;
@@ -146,12 +146,56 @@ pub(crate) fn encode(batch: &StoredBatch, out: &mut BytesMut) {
         offset: offset.cast_signed(),
         sequence: base_sequence.wrapping_add((offset - batch.base_offset) as i32),
         timestamp: record.timestamp,
-        key: record.key.as_deref().map(Bytes::copy_from_slice),
-        value: record.value.as_deref().map(Bytes::copy_from_slice),
-        headers: FromIterator::from_iter(
-            record.headers.iter().map(|(name, value)| (text(name), Some(value.clone().into()))),
-        ),
+        key: None,
+        value: None,
+        headers: Default::default(),
     }));
+    // The library writes the header of the batch. Its records cannot repeat a header's name.
+    let write_records = |_: &mut BytesMut, out: &mut BytesMut, _| {
+        encode_records(&stored, out);
+        Ok(())
+    };
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
-    RecordBatchEncoder::encode(out, &records, &options).expect("a stored batch is small");
+    RecordBatchEncoder::encode_with_custom_compression(
+        out,
+        &records,
+        &options,
+        Some(write_records),
+    )
+    .expect("a stored batch is small");
+}
+
+/// Appends the records of a batch, as Kafka's `DefaultRecord.writeTo` does.
+fn encode_records(records: &[StoredRecord], out: &mut BytesMut) {
+    let first_time = records.iter().map(|stored| stored.record.timestamp).min().unwrap_or(0);
+    let mut body = BytesMut::new();
+    for StoredRecord { offset, record } in records {
+        body.put_u8(0); // No attributes.
+        put_varint(&mut body, record.timestamp.wrapping_sub(first_time));
+        put_varint(&mut body, (offset - records[0].offset).cast_signed());
+        put_bytes(&mut body, record.key.as_deref());
+        put_bytes(&mut body, record.value.as_deref());
+        put_varint(&mut body, record.headers.len() as i64);
+        for (name, value) in &record.headers {
+            put_bytes(&mut body, Some(name.as_bytes()));
+            put_bytes(&mut body, Some(value));
+        }
+        put_bytes(out, Some(&body));
+        body.clear();
+    }
+}
+
+fn put_bytes(out: &mut BytesMut, bytes: Option<&[u8]>) {
+    put_varint(out, bytes.map_or(-1, |bytes| bytes.len() as i64));
+    out.put_slice(bytes.unwrap_or_default());
+}
+
+/// Appends a number in zigzag encoding, seven bits at a time.
+fn put_varint(out: &mut BytesMut, number: i64) {
+    let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
+    while rest >= 0x80 {
+        out.put_u8(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.put_u8(rest as u8);
 }
