@@ -21,6 +21,8 @@ pub struct RegisteredSchema {
 pub struct SchemaRegistry {
     /// The id of a schema is its index plus one.
     schemas: Vec<RegisteredSchema>,
+    /// The id of each schema, by its [`RegisteredSchema::identity`].
+    ids: BTreeMap<(String, String), u32>,
     /// The ids of the versions of each subject.
     subjects: BTreeMap<String, Vec<u32>>,
 }
@@ -40,17 +42,18 @@ impl RegisteredSchema {
         Some(RegisteredSchema { kind, text: body["schema"].as_str()?.to_string() })
     }
 
-    /// Compares two schemas, ignoring JSON formatting.
-    fn is_same(&self, other: &RegisteredSchema) -> bool {
-        let parsed = |text: &str| serde_json::from_str(text).unwrap_or(Value::from(text));
-        self.kind == other.kind && parsed(&self.text) == parsed(&other.text)
+    /// Returns the kind and the text, without its JSON formatting.
+    fn identity(&self) -> (String, String) {
+        let mut json = serde_json::from_str(&self.text).unwrap_or(Value::from(&*self.text));
+        json.sort_all_objects();
+        (self.kind.clone(), json.to_string())
     }
 }
 
 impl SchemaRegistry {
     /// Adds a version to a subject, unless it has the schema. Returns the id of the schema.
     pub fn register(&mut self, subject: &str, schema: RegisteredSchema) -> u32 {
-        let id = self.id_of(&schema).unwrap_or_else(|| {
+        let id = *self.ids.entry(schema.identity()).or_insert_with(|| {
             self.schemas.push(schema);
             self.schemas.len() as u32
         });
@@ -66,7 +69,7 @@ impl SchemaRegistry {
     }
 
     fn id_of(&self, schema: &RegisteredSchema) -> Option<u32> {
-        self.schemas.iter().position(|known| known.is_same(schema)).map(|index| index as u32 + 1)
+        self.ids.get(&schema.identity()).copied()
     }
 
     /// Removes a request from `input` and returns the response, or `None` if it is incomplete.

@@ -17,8 +17,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 BROKER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 
 
-def produce(value, count):
-    producer = Producer(BROKER)
+def produce(value, count, compression="none"):
+    producer = Producer(BROKER | {"compression.type": compression})
     while True:
         for _ in range(count):
             producer.produce("out", value)
@@ -31,6 +31,10 @@ def records():
 
 def tiny_records():
     produce(b"1", 50_000)
+
+
+def compressed_records():
+    produce(b"x" * 100_000, 200, "gzip")
 
 
 def create_topics(count, partitions):
@@ -57,6 +61,14 @@ def post(variable, path, bodies):
 
 def requests():
     post("STUB", "/rows", itertools.repeat(json.dumps([0] * 10_000)))
+
+
+def schemas():
+    def body(number):
+        schema = {"type": "fixed", "name": f"F{number}", "size": 1, "doc": "x" * int(sys.argv[2])}
+        return json.dumps({"schema": json.dumps(schema)})
+
+    post("REGISTRY", "/subjects/out-value/versions", map(body, itertools.count()))
 
 
 def append(name, text):

@@ -6,9 +6,8 @@
 pub const ITEM_BYTES: u64 = 300;
 
 /// Estimates the memory for a text that becomes rows: each line and field is a JSON value.
-#[inline] // This crate is not optimised, and the callers that pass most bytes are.
 pub fn footprint(text: &[u8]) -> u64 {
-    let separators = text.iter().filter(|byte| matches!(byte, b'\n' | b',' | b'{')).count();
+    let separators = memchr::memchr3_iter(b'\n', b',', b'{', text).count();
     text.len() as u64 + ITEM_BYTES * (separators as u64 + 1)
 }
 
