@@ -11,7 +11,7 @@ use std::{env, io};
 
 use include_dir::{Dir, DirEntry, include_dir};
 use sha2::{Digest, Sha256};
-use stormglass_multilang::process::temporary_folder;
+use stormglass_multilang::process::{MAX_JVM_HEAP, temporary_folder};
 
 use crate::jdk::Jdk;
 use crate::tools::{self, word};
@@ -122,6 +122,9 @@ impl HostJar {
         vec![
             word(&self.jdk.tool("java")),
             format!("@{}", self.folder.join("jvm.options").display()),
+            // By default each JVM may take a quarter of the machine. Unlike `-Xmx`, this yields to
+            // the user's own options.
+            format!("-XX:ErgoHeapSizeLimit={MAX_JVM_HEAP}m"),
             format!("-javaagent:{}", self.folder.join(JAR).display()),
         ]
     }

@@ -37,7 +37,8 @@ public final class Failures {
             return failure;
         }
         if (root instanceof OutOfMemoryError) {
-            return new Failure(Failure.Kind.LOST, describe(thrown));
+            String limit = "the JVM's heap is full (-Xmx in JAVA_TOOL_OPTIONS raises it): ";
+            return new Failure(Failure.Kind.LOST, limit + describe(thrown));
         }
         if (Failure.isOfHost(root)) {
             return new Failure(
