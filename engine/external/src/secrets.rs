@@ -19,6 +19,14 @@ const DISTINCT_LENGTH: usize = 12;
 struct SecretValue {
     text: String,
     is_number: bool,
+    /// Whether only the environment has it, and the job does not name it. Data may equal it.
+    is_inherited: bool,
+}
+
+impl SecretValue {
+    fn new(text: String) -> SecretValue {
+        SecretValue { text, is_number: false, is_inherited: false }
+    }
 }
 
 /// Secrets by name. They can be neither printed nor serialized.
@@ -54,12 +62,12 @@ impl Secrets {
         if text.is_empty() || Secrets::names_in(text).any(|name| substitute(name) == text) {
             return text.to_string();
         }
-        self.insert(name, SecretValue { text: text.into(), is_number: false })
+        self.insert(name, SecretValue::new(text.into()))
     }
 
     /// Stores a number as a secret, and returns its substitute.
     pub fn hide_number(&mut self, name: &str, number: i128) -> String {
-        self.insert(name, SecretValue { text: number.to_string(), is_number: true })
+        self.insert(name, SecretValue { is_number: true, ..SecretValue::new(number.to_string()) })
     }
 
     /// Stores a value under `name` in upper snake case, and returns its substitute. `_NEXT` is
@@ -80,13 +88,25 @@ impl Secrets {
         self.0.extend(later.0.clone());
     }
 
+    /// Adds the secrets that programs inherit from the environment. They are redacted only in logs
+    /// and errors.
+    pub fn inherit(&mut self, environment: &Secrets) {
+        for (name, value) in &environment.0 {
+            let mut name = name.clone();
+            if self.0.get(&name).is_some_and(|own| own.text != value.text) {
+                name += "_INHERITED";
+            }
+            self.0.entry(name).or_insert(SecretValue { is_inherited: true, ..value.clone() });
+        }
+    }
+
     /// Returns a secret's value. A value read from the environment is stored, so that it can be
     /// redacted later.
     #[allow(clippy::disallowed_methods, reason = "programs inherit the environment anyway")]
     fn value(&mut self, name: &str) -> Option<SecretValue> {
-        if !self.0.contains_key(name) {
+        if self.0.get(name).is_none_or(|known| known.is_inherited) {
             let text = std::env::var(name).ok().filter(|text| !text.is_empty())?;
-            self.0.insert(name.into(), SecretValue { text, is_number: false });
+            self.0.insert(name.into(), SecretValue::new(text));
         }
         self.0.get(name).cloned()
     }
@@ -151,6 +171,7 @@ impl Secrets {
         let distinct = self
             .longest_first()
             .into_iter()
+            .filter(|(name, _)| !self.0[*name].is_inherited)
             .filter(|(_, value)| value.len() >= DISTINCT_LENGTH && value.parse::<f64>().is_err());
         distinct.fold(json, |json, (name, value)| json.replace(&escaped(value), &substitute(name)))
     }

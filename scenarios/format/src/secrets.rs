@@ -36,6 +36,28 @@ pub fn hide_variable(name: &str, value: &str, secrets: &mut Secrets) -> String {
     }
 }
 
+/// Returns a job's `secrets` together with those in the environment, which its programs inherit and
+/// may print.
+#[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "only logs depend on it")]
+pub fn with_inherited(mut secrets: Secrets) -> Secrets {
+    use std::sync::LazyLock;
+    /// A shorter value is more likely a switch, and would be replaced in unrelated text.
+    const MIN_LENGTH: usize = 8;
+    static ENVIRONMENT: LazyLock<Secrets> = LazyLock::new(|| {
+        let mut found = Secrets::default();
+        for (name, value) in std::env::vars_os() {
+            let Some((name, value)) = name.to_str().zip(value.to_str()) else { continue };
+            // `PWD` is a folder, and a variable of credentials often names a file.
+            if value.len() >= MIN_LENGTH && !std::path::Path::new(value).exists() {
+                hide_variable(name, value, &mut found);
+            }
+        }
+        found
+    });
+    secrets.inherit(&ENVIRONMENT);
+    secrets
+}
+
 /// Replaces the passwords within a value, such as the one in a URL.
 fn hide_parts(name: &str, value: &str, secrets: &mut Secrets) -> String {
     let mut hidden = value.to_string();
@@ -50,6 +72,10 @@ fn hide_parts(name: &str, value: &str, secrets: &mut Secrets) -> String {
 /// `name` and the argument's position.
 pub fn hide_arguments(name: &str, arguments: &[&str], secrets: &mut Secrets) -> Vec<String> {
     let is_key = |word: &str| !word.contains(['=', ' ', ':']) && is_secret_name(word);
+    let is_variable = |word: &str| {
+        word.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+            && is_secret_variable(word)
+    };
     let previous = [""].into_iter().chain(arguments.iter().copied());
     let hide = |(at, (previous, word)): (usize, (&str, &&str))| {
         let name = format!("{name} {}", at + 1);
@@ -57,7 +83,9 @@ pub fn hide_arguments(name: &str, arguments: &[&str], secrets: &mut Secrets) -> 
             return secrets.hide(&name, word);
         }
         match word.split_once('=') {
-            Some((key, value)) if is_key(key) => format!("{key}={}", secrets.hide(&name, value)),
+            Some((key, value)) if is_key(key) || is_variable(key) => {
+                format!("{key}={}", secrets.hide(&name, value))
+            }
             _ => hide_parts(&name, word, secrets),
         }
     };

@@ -420,9 +420,29 @@ fn bugs_in_python_are_found_and_named() {
 
 #[test]
 #[ignore = "slow: real time"]
+fn an_application_gets_each_of_the_headers_with_one_name() {
+    let Some(project) = Project::new("kafka-headers", 0) else { return };
+    project.folder.write("in.jsonl", r#"{"value": "v", "headers": [["tag", "a"], ["tag", "b"]]}"#);
+    project.folder.write(
+        "tags.py",
+        "import os, confluent_kafka
+settings = {'bootstrap.servers': os.environ['KAFKA_BOOTSTRAP_SERVERS'], 'group.id': 'g'}
+consumer = confluent_kafka.Consumer(settings | {'auto.offset.reset': 'earliest'})
+consumer.subscribe(['in'])
+while True:
+    if (record := consumer.poll(0.1)) and not record.error():
+        print('tags', *[value.decode() for _, value in record.headers()], flush=True)",
+    );
+    let job = "--program 'python3 tags.py' --input in=in.jsonl --fault none --instances 1";
+    assert_says(&project.stormglass(&format!("run {job} --printed tags --rows -")), 0, "tags a b");
+}
+
+#[test]
+#[ignore = "slow: real time"]
 fn a_secret_variable_reaches_only_the_application() {
     let Some(project) = Project::new("kafka-secret", 3) else { return };
-    let check = "test $BILLING_KEY = c4n4ry-0123456789 && echo error: $BILLING_KEY";
+    let project = Project { variables: "API_TOKEN=c4n4ry-inherited", ..project };
+    let check = "test $BILLING_KEY = c4n4ry-0123456789 && echo error: $BILLING_KEY $API_TOKEN";
     let script = format!("{check} && exec python3 copier.py plain");
     project.folder.write("start.sh", &script);
     let job = "--program 'sh start.sh' --input in=in.jsonl --fault none --instances 1";
@@ -430,6 +450,7 @@ fn a_secret_variable_reaches_only_the_application() {
         "run {job} --env BILLING_KEY=c4n4ry-0123456789 --case a.case.json --logs"
     ));
     assert_says(&run, 0, "BILLING_KEY=__SECRET_BILLING_KEY__");
+    assert_says(&run, 0, "__SECRET_API_TOKEN__");
     let written = run.out + &run.err + &project.folder.read("a.case.json");
     assert!(!written.contains("c4n4ry"), "{written}");
     let replay = "replay a.case.json --allow-programs";

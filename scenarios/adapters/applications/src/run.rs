@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::settings::TopicSettings;
-use stormglass_format::secrets::Secrets;
+use stormglass_format::secrets::{Secrets, with_inherited};
 use stormglass_instances::interface::{InstanceEvent, Instances};
 use stormglass_kafka_wire::broker::{Served, WireBroker};
 use stormglass_kafka_wire::clients::Client;
@@ -144,6 +144,8 @@ pub(crate) struct Run<'a> {
     /// The last answer of the expectation, and the output for which it holds.
     standing: Cell<Option<(OutputVersion, Standing)>>,
     on_line: OnLine<'a>,
+    /// The secrets that a printed line may contain.
+    printed_secrets: Secrets,
     network: Network,
     broker: WireBroker,
     agenda: BTreeMap<(Instant, u64), Action>,
@@ -224,6 +226,7 @@ impl<'a> Run<'a> {
             expectation,
             standing: Cell::new(None),
             on_line,
+            printed_secrets: with_inherited(job.secrets.clone()),
             network: Network::new(plan.seed),
             broker,
             agenda: BTreeMap::new(),
@@ -402,7 +405,7 @@ impl<'a> Run<'a> {
     }
 
     fn on_printed(&mut self, instance: usize, line: String) {
-        let line = self.job.secrets.conceal(&without_colours(&line));
+        let line = self.printed_secrets.conceal(&without_colours(&line));
         (self.on_line)(self.now(), instance, &line);
         if self.job.printed.as_ref().is_some_and(|text| line.contains(text)) {
             self.budget.charge(footprint(line.as_bytes()));

@@ -17,6 +17,7 @@ use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
 use stormglass_format::scenario::{
     InputSource, OperationSpec, Scenario, SourceText, flink_version, folder_of,
 };
+use stormglass_format::secrets::with_inherited;
 use stormglass_sql_plan::Script;
 
 use crate::FlinkHost;
@@ -156,7 +157,7 @@ fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> Result<JobSpec, D
         execution: jar.execution,
         folder: absolute("."),
         options,
-        secrets: origin.secrets(),
+        secrets: with_inherited(origin.secrets()),
         max_records: jar.max_records,
         replaced: jar.replace.clone(),
         database: jar.database.as_deref().map(absolute),

@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
 use stormglass_format::scenario::{ComponentSpec, Scenario, folder_of};
+use stormglass_format::secrets::with_inherited;
 use stormglass_format::storm_topology::components::{TICKS, json_table};
 use stormglass_multilang::{
     ExternalProgram, Programs, PythonFile, Secrets, ShellBolt, ShellSpec, ShellSpout, StormJob,
@@ -59,7 +60,7 @@ fn program(
         timeout: storm.timeout,
         seed,
         programs,
-        secrets: scenario.origin.secrets(),
+        secrets: with_inherited(scenario.origin.secrets()),
     }
 }
 
