@@ -139,8 +139,10 @@ impl Baseline {
         for JobResults { tally, .. } in all_results.iter_mut() {
             if is_complete && is_conclusive(tally, args) {
                 let seen = seen_failures(tally);
-                tally.resolved =
-                    tally.known.iter().filter(|id| !seen.contains(id)).cloned().collect();
+                let is_resolved = |id: &&String| {
+                    !seen.contains(id) && tally.obligations.has_checked(id, tally.disturbed > 0)
+                };
+                tally.resolved = tally.known.iter().filter(is_resolved).cloned().collect();
             }
         }
         if !self.is_updated {

@@ -11,7 +11,7 @@ use super::summary::{CampaignSummary, scenario_table};
 use super::tally::Tally;
 use crate::command::job_reference::relative;
 use crate::html::document::{Document, Section, TableCell, TableRow};
-use crate::report::obligation::{Level, Obligation};
+use crate::report::obligation::{Level, Obligation, name_of_check};
 use crate::text::page::Align::{self, Left, Right};
 use crate::text::words::{count, percent, plural, unless_empty};
 
@@ -93,12 +93,9 @@ fn obligation_rows(tally: &Tally) -> Vec<TableRow> {
     for (name, Obligation { level, subject, exercised, why, .. }) in &tally.obligations.0 {
         let has_failed = tally.failures.iter().any(|group| {
             let (invariant, place) = (&group.signature.invariant, &group.signature.component);
-            match name.split_once(':') {
-                Some(("sink", sink)) => place == sink,
-                Some(("threshold", metric)) => invariant == "threshold" && place == metric,
-                Some(("expect", sink)) => invariant == "expected-rows" && place == sink,
-                _ => invariant == name,
-            }
+            name.strip_prefix("sink:") == Some(place)
+                || name == invariant
+                || *name == name_of_check(invariant, place)
         });
         let (result, colour) = match (has_failed, exercised, level) {
             (true, ..) => ("failed", "red"),

@@ -116,6 +116,15 @@ impl Obligation {
     }
 }
 
+/// Returns the name of the obligation to check an invariant at a component.
+pub fn name_of_check(invariant: &str, component: &str) -> String {
+    match invariant {
+        "expected-rows" => format!("expect:{component}"),
+        "threshold" => format!("threshold:{component}"),
+        _ => invariant.into(),
+    }
+}
+
 impl Obligations {
     /// Adds an obligation of a single run. `result` has the reason if the run did not exercise it.
     pub fn add(&mut self, name: &str, level: Level, subject: &str, result: Result<(), &str>) {
@@ -153,6 +162,24 @@ impl Obligations {
     /// Whether an entry of a [`Policy`] selects any obligation.
     pub fn has(&self, entry: &str) -> bool {
         self.selected(entry).next().is_some()
+    }
+
+    /// Whether a run has exercised any obligation that an entry of a [`Policy`] selects.
+    pub fn is_exercised(&self, entry: &str) -> bool {
+        self.selected(entry).any(|obligation| obligation.exercised > 0)
+    }
+
+    /// Whether a run could have shown a failure, such as `no-loss at publish`. `has_faults` says
+    /// whether any fault took effect.
+    pub fn has_checked(&self, signature: &str, has_faults: bool) -> bool {
+        let (invariant, place) = signature.split_once(" at ").unwrap_or((signature, ""));
+        let component = place.split(" (").next().unwrap_or_default();
+        let name = name_of_check(invariant, component);
+        if name != invariant {
+            return self.is_exercised(&name);
+        }
+        // Some kinds of job list an invariant only when it is violated.
+        has_faults && (self.is_exercised(invariant) || !self.has(invariant))
     }
 
     /// Returns the obligations that were not exercised: by any of a number of `runs`, or for `None`

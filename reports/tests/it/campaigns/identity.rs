@@ -177,3 +177,19 @@ fn invisible_characters_do_not_reach_the_terminal() {
         }
     }
 }
+
+#[test]
+fn a_failure_is_resolved_only_by_a_campaign_that_checks_for_it() {
+    let (folder, campaign) = project("identity-unchecked", &["job.sql"]);
+    let update = "job.sql --baseline known.txt --update-baseline";
+    assert_ends(&folder, &campaign(update), 0, "");
+    let unchecked = format!("stormglass campaign {update} --input scans=scans.jsonl --seeds 1");
+    assert_ends(&folder, &format!("{unchecked} --fault none"), 0, "");
+    assert!(folder.read("known.txt").contains(FAILURE));
+    // Only a fault can show this one.
+    folder.shell("echo 'job.sql: same-rows at totals' >> known.txt");
+    folder.write("job.sql", RIGHT);
+    assert_ends(&folder, &campaign(update), 0, "");
+    let known = folder.read("known.txt");
+    assert!(!known.contains(FAILURE) && known.contains("same-rows"), "{known}");
+}
