@@ -166,8 +166,17 @@ pub trait Case {
     fn stored_data(&self) -> Vec<String> {
         Vec::new()
     }
-    /// Whether the case file has all of the job's logic, and so keeps its bug after a fix.
-    fn has_all_code(&self) -> bool {
+    /// Returns the job that the case file recorded, checked against today's expected rows. `None`
+    /// unless the file has all of the job's logic, and so keeps its bug after a fix.
+    fn recorded_job(&self) -> Option<Box<dyn Case>> {
+        None
+    }
+    /// Whether today's job may expect other rows than the case file does.
+    fn has_new_expected_rows(&self) -> bool {
+        false
+    }
+    /// Whether an input file of today's `job` is missing, so that only the case's copy can run.
+    fn lacks_input_of(&self, _job: &Options) -> bool {
         false
     }
     /// Returns the case with the same input and faults, but slightly different timing, for each
@@ -290,6 +299,8 @@ pub struct PinnedResult {
     pub seed: Option<u64>,
     /// Whether [nearby runs](Case::nearby) were searched for the failure.
     pub has_nearby_runs: bool,
+    /// The part of the test that could not run, if it passes nevertheless.
+    pub untested: Option<String>,
 }
 
 impl PinnedResult {

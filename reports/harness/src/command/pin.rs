@@ -54,7 +54,7 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let path = case_file::pinned_path(folder, args.name.as_deref().unwrap_or(stem))?;
 
     let opened = kinds.read_case(&file, options)?;
-    let result = check_case(&file, &opened, kinds, options)?;
+    let result = check_case(&file, &*opened.case)?;
     let OpenedCase { case, reference, .. } = opened;
     if result.verdict == Verdict::Inconclusive {
         let message = format!("it would not work as a regression test: {}", result.reason);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_runner::verdict::Verdict;
 
-use super::kinds::{Kinds, OpenedCase};
+use super::kinds::Kinds;
 use super::options::{Options, OutputOptions, RecordedOption};
 use super::output::RunReport;
 use super::regression::{NEARBY_RUNS, check_whole_job, run_pinned};
@@ -17,9 +17,10 @@ use crate::exit::CommandResult;
 use crate::help::heading;
 use crate::job::{PinnedResult, Replay, Result};
 use crate::progress::StatusLine;
-use crate::report::Page;
 use crate::report::json::ResultJson;
+use crate::report::{Page, Urgency};
 use crate::shell;
+use crate::stderr::note;
 use crate::text::page::Terminal;
 use crate::text::words::plural;
 
@@ -39,17 +40,22 @@ pub(super) fn replay(args: &ReplayArgs, kinds: &Kinds, options: &Options) -> Res
         return replay_folder(args, kinds, options);
     }
     let file = CaseFile::read(&args.case)?;
-    let OpenedCase { case, tests_job, job, .. } = kinds.read_case(&file, options)?;
-    let Replay { run, header, remark } = case.replay(&file.header)?;
+    let opened = kinds.read_case(&file, options)?;
+    let tests_job = opened.tests_job;
+    let Replay { run, header, remark } = opened.case.replay(&file.header)?;
     let mut reproduction = Reproduction::new(&file.header, header);
     reproduction.still_fails = file.header.invariant.iter().any(|name| run.violates(name));
     (reproduction.remark, reproduction.tests_job) = (remark, tests_job);
     if run.header().invariant.is_none() {
-        let result = if file.is_pinned && tests_job && file.header.program != *BUILD {
+        let may_test_nothing = file.header.program != *BUILD || opened.case.has_new_expected_rows();
+        let result = if file.is_pinned && tests_job && may_test_nothing {
             Some(run_pinned(CaseFile::read(&args.case), kinds, options))
         } else {
-            check_whole_job(&file, run.seed(), job, kinds)
+            check_whole_job(&file, run.seed(), &opened, kinds)
         };
+        if let Some(untested) = result.as_ref().and_then(|result| result.untested.as_ref()) {
+            note!("note: {}: {untested}", file.source);
+        }
         let result = result.filter(|result| result.verdict != Verdict::Passed);
         reproduction.not_fixed = result.map(|result| (result.verdict, result.reason));
     }
@@ -95,12 +101,14 @@ pub fn check_pinned(
     let paths = case_file::paths_in(folder)?;
     let (mut verdicts, mut parts) = (Vec::new(), Vec::new());
     let mut searched = 0;
+    let mut warnings = Vec::new();
     for path in &paths {
         let name = path.display().to_string();
         on_case(&name);
-        let PinnedResult { verdict, reason, has_nearby_runs, .. } =
+        let PinnedResult { verdict, reason, has_nearby_runs, untested, .. } =
             run_pinned(CaseFile::read(path), kinds, options);
         searched += u64::from(has_nearby_runs);
+        warnings.extend(untested.map(|untested| format!("{name}: {untested}")));
         verdicts.push(verdict);
         if verdict != Verdict::Passed {
             parts.push(pinned_part(&name, verdict, &reason));
@@ -116,5 +124,8 @@ pub fn check_pinned(
         page.lead.line("searched", text);
     }
     page.extend(parts);
+    for warning in warnings {
+        page.line(Urgency::Warning, "untested", warning);
+    }
     Ok(page)
 }

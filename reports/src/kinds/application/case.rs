@@ -34,6 +34,7 @@ use stormglass_sim::time::Instant;
 use super::cache::CacheEntry;
 use super::report::ApplicationReport;
 use super::{history, options, sentences};
+use crate::cli::script::ScriptArgs;
 use crate::command::progress::StatusLine;
 use crate::command::result::CommandResult;
 use crate::files::copies::with_headers;
@@ -244,6 +245,10 @@ impl ApplicationCase {
 }
 
 impl Case for ApplicationCase {
+    fn lacks_input_of(&self, job: &Options) -> bool {
+        ScriptArgs::of(job).inputs.iter().any(|(_, file)| !file.exists())
+    }
+
     fn run(&self) -> Result<Box<dyn Run>> {
         let has_given_faults = matches!(self.origin, Origin::Seed(_, Some(_)));
         Ok(self.application.finished(self.checked_run()?, has_given_faults))

@@ -7,6 +7,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
 use stormglass_harness::case_file::CaseFile;
+use stormglass_harness::command::options::Options;
 use stormglass_harness::command::regression::NEARBY_RUNS;
 use stormglass_harness::job::{self, OnProgress, PinnedResult, Replay, Result, Run};
 use stormglass_multilang::Programs;
@@ -37,6 +38,16 @@ pub(super) struct SavedCase {
     case: Case,
     /// The path of the file.
     source: String,
+    /// `None` unless `case` has today's job.
+    today: Option<TodaysJob>,
+}
+
+/// The differences between a case file and today's job.
+struct TodaysJob {
+    /// The case as its file has it, but with today's expected rows.
+    recorded: Case,
+    has_new_expected_rows: bool,
+    lacks_input: bool,
 }
 
 impl SavedCase {
@@ -48,7 +59,13 @@ impl SavedCase {
         if !case.files.is_empty() && case.scenario().is_ok_and(has_copies) {
             case.input = None;
         }
-        SavedCase { context: Arc::new(context), case, source: source.into() }
+        SavedCase { context: Arc::new(context), case, source: source.into(), today: None }
+    }
+
+    /// Returns another `case` with the same source and options.
+    fn variant(&self, case: Case) -> Box<dyn job::Case> {
+        let context = self.context.clone();
+        Box::new(SavedCase { context, case, source: self.source.clone(), today: None })
     }
 
     /// Replaces the recorded scenario by today's `job`.
@@ -68,6 +85,7 @@ impl SavedCase {
         let mut case = self.case.with_job(job, &has_component)?;
         let scenario = case.scenario()?;
         let inputs = Vec::from_iter(copies::inputs(&scenario).map(|(name, _)| name));
+        let mut recorded = self.case.clone();
         // The user may have corrected the expected rows, but they fit only today's input.
         if inputs.iter().all(|name| copies::is_current(&case, &scenario, files, name)) {
             for name in job.expected_rows.values() {
@@ -75,9 +93,21 @@ impl SavedCase {
                 case.files.extend(copies::copy(files, name, None).map(|copy| (name.clone(), copy)));
             }
         }
+        for (sink, name) in &self.case.scenario()?.expected_rows {
+            if let Some(rows) = job.expected_rows.get(sink).and_then(|name| case.files.get(name)) {
+                recorded.files.insert(name.clone(), rows.clone());
+            }
+        }
         // Generated rows change with the job's own types.
         case.input.take_if(|_| inputs.iter().all(|name| case.files.contains_key(*name)));
-        Ok(SavedCase { case, ..self })
+        // A file that is too large for a copy can have changed, too.
+        let has_copies = job.expected_rows.values().all(|name| case.files.contains_key(name));
+        let today = TodaysJob {
+            has_new_expected_rows: recorded.files != self.case.files || !has_copies,
+            recorded,
+            lacks_input: copies::inputs(job).any(|(name, _)| files.load(name).is_err()),
+        };
+        Ok(SavedCase { case, today: Some(today), ..self })
     }
 
     fn setup(&self) -> Result<Setup> {
@@ -112,23 +142,26 @@ impl job::Case for SavedCase {
         scenario.map_or(Vec::new(), |scenario| copies::describe(&self.case, &scenario))
     }
 
-    fn has_all_code(&self) -> bool {
-        let is_only_sql = |scenario: Scenario| {
-            scenario.origin.script().is_some() && !scenario.origin.has_key("topology.functions")
-        };
-        self.case.scenario().is_ok_and(is_only_sql)
+    fn recorded_job(&self) -> Option<Box<dyn job::Case>> {
+        let recorded = &self.today.as_ref()?.recorded;
+        let origin = recorded.scenario().ok()?.origin;
+        let is_only_sql = origin.script().is_some() && !origin.has_key("topology.functions");
+        is_only_sql.then(|| self.variant(recorded.clone()))
+    }
+
+    fn has_new_expected_rows(&self) -> bool {
+        self.today.as_ref().is_some_and(|today| today.has_new_expected_rows)
+    }
+
+    fn lacks_input_of(&self, _: &Options) -> bool {
+        self.today.as_ref().is_some_and(|today| today.lacks_input)
     }
 
     /// The runs move the faults through one checkpoint interval.
     fn nearby(&self, number: u64) -> Option<Box<dyn job::Case>> {
         let interval = self.case.scenario().ok()?.checkpoint.interval.min(MAX_SHIFT);
         let plan = self.case.plan.nearby(number, interval.scale(number - 1, NEARBY_RUNS));
-        let case = Case { plan, ..self.case.clone() };
-        Some(Box::new(SavedCase {
-            case,
-            context: self.context.clone(),
-            source: self.source.clone(),
-        }))
+        Some(self.variant(Case { plan, ..self.case.clone() }))
     }
 
     fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {

@@ -97,6 +97,32 @@ fn an_edit_that_hides_a_bug_from_its_case_is_no_fix() {
 }
 
 #[test]
+fn expected_rows_that_accept_the_bug_are_no_fix() {
+    let folder = project_with_pinned_sum("cases-regenerated");
+    folder.write("total.jsonl", r#"{"k":"a","v":2}"#);
+    for line in [REPLAY, "stormglass replay regressions/a.case.json"] {
+        assert_says(&folder.shell(line), 2, "accept even the job that it recorded");
+    }
+    // The job and its expected rows can change together.
+    folder.shell("sed -i.old 's/MAX(v)/SUM(v) * 10/' total.sql");
+    folder.write("total.jsonl", r#"{"k":"a","v":30}"#);
+    assert_says(&folder.shell(REPLAY), 0, "passed");
+}
+
+#[test]
+fn the_whole_job_must_run_unless_its_sample_is_gone() {
+    let folder = project_with_pinned_sum("cases-whole");
+    folder.shell(
+        "sed -i.old /samples/d stormglass.toml; rm -r regressions
+         stormglass run --input pay=pay.jsonl --case a.case.json; stormglass pin a.case.json
+         sed -i.old s/MAX/SUM/ total.sql; echo 'no JSON' >> pay.jsonl",
+    );
+    assert_says(&folder.shell(REPLAY), 2, "the whole job cannot run");
+    folder.shell("rm pay.jsonl");
+    assert_says(&folder.shell(REPLAY), 0, "only the case has run");
+}
+
+#[test]
 fn a_fixed_case_survives_a_larger_sample() {
     let folder = project_with_pinned_sum("cases-larger");
     folder.shell(r#"sed -i.old s/MAX/SUM/ total.sql; echo '{"k":"a","v":4}' >> pay.jsonl"#);
