@@ -78,11 +78,17 @@ pub(crate) fn project_root() -> PathBuf {
     with(".git").next().or(with(PROJECT_FILE).last()).unwrap_or(&current).into()
 }
 
+/// Returns the folder of a `--program`, and the rest. A project file or a case in another folder
+/// starts its command with `cd FOLDER &&`.
+pub fn split_folder(line: &str) -> (&str, &str) {
+    let parts = line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && "));
+    parts.map_or(("", line), |(folder, rest)| (folder.trim_matches('\''), rest))
+}
+
 /// Returns the words of a `--program`. A command without a file is known by its folder.
 fn command_words(line: &str) -> Vec<Word> {
-    let parts = line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && "));
-    let (folder, line) = parts.unwrap_or(("", line));
-    let folder = Path::new(folder.trim_matches('\''));
+    let (folder, line) = split_folder(line);
+    let folder = Path::new(folder);
     let mut words =
         Vec::from_iter(line.split_whitespace().map(|word| Word::of_command(word, folder)));
     if words.iter().all(|word| matches!(word, Word::Text(_))) {
@@ -194,8 +200,12 @@ impl JobId {
             let has_other_name = path.is_dir() && path != self.name.as_str();
             path.components().count() == 1 && !has_other_name || is_projects_job(path)
         });
+        let is_job =
+            |file: &Path| has_extension(file, &DECLARING) || has_extension(file, &["sql", "jar"]);
+        // The file of a `--program` can have any ending, and so can that of another.
+        let is_program = self.path().is_some_and(|path| path.is_file() && !is_job(path));
         let is_namesake = |file: &PathBuf| {
-            (has_extension(file, &DECLARING) || has_extension(file, &["sql", "jar"]))
+            (is_program || is_job(file))
                 && self.path().is_none_or(|path| !is_same_file(file, path))
                 && has_name(file, &self.name)
         };
