@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_inputs::file::csv::NO_NAMES;
-use stormglass_inputs::file::{InputFile, is_csv};
+use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::split_headers;
 use stormglass_samples::DECODERS;
 use stormglass_studies::failure::case::{Case, Lines};
@@ -118,6 +117,11 @@ pub(crate) fn add_to(case: &mut Case, scenario: &Scenario, files: &Files, regist
         .filter(|_| case.shrunk.is_some() && case.input.is_some())
         .collect::<Vec<_>>()
     {
+        // A copy would have headers that the script does not read, and the former case had none.
+        let mut sources = scenario.topic_places().map(|place| &place.settings.source);
+        if sources.any(|source| source.file() == Some(name) && source.keeps_unread_headers()) {
+            continue;
+        }
         // One more line is the header. A record can span lines, so the digest must confirm the cut.
         let Some(start) = limit.and_then(|limit| copy(files, name, Some(limit as usize + 1)))
         else {
@@ -144,24 +148,8 @@ pub(crate) fn add_to(case: &mut Case, scenario: &Scenario, files: &Files, regist
 pub(crate) fn reads_headers(scenario: &Scenario, name: &str) -> bool {
     let Some(script) = scenario.origin.script() else { return true };
     let mut topics = scenario.script_topics().into_iter();
-    topics.any(|(table, input)| input.source.file() == Some(name) && script.reads_headers(table))
-}
-
-/// Applies [`Case::matches_by_position`]: replaces each refused header by one without names.
-pub(crate) fn match_by_position(case: &mut Case, registry: &Registry) {
-    let has_csv = case.files.keys().any(|name| is_csv(name));
-    if case.matches_by_position.take() != Some(true) || !has_csv {
-        return;
-    }
-    for _ in 0..case.files.len() {
-        let files = Files::of_case(case);
-        let Err(problem) = case.setup(registry, &|name| files.load(name)) else { return };
-        let is_in_header = problem.location.is_some_and(|place| place.line == 1);
-        if is_in_header
-            && let Some(copy) = case.files.get_mut(&problem.source)
-            && let Some((_, rows)) = copy.split_once('\n')
-        {
-            *copy = Lines(format!("{NO_NAMES}\n{rows}"));
-        }
-    }
+    topics.any(|(table, input)| {
+        input.source.file() == Some(name)
+            && (script.reads_headers(table) || input.source.keeps_unread_headers())
+    })
 }

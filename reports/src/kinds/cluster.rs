@@ -338,8 +338,7 @@ impl JobKind for ClusterKind {
         job: Option<&Options>,
         options: &Options,
     ) -> Result<Box<dyn Case>> {
-        let mut case = RecordedCase::from_json(&file.text, &file.source)?;
-        files::copies::match_by_position(&mut case, &self.context(options).registry);
+        let case = RecordedCase::from_json(&file.text, &file.source)?;
         let Some(job) = job else {
             return Ok(Box::new(SavedCase::recorded(self.context(options), case, &file.source)));
         };

@@ -27,6 +27,7 @@ use crate::testing::Simulation;
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/tests/files");
 const NOTICE: &str = "Option --property is deprecated and will be removed in a future version.
 [2026-01-31 10:00:00,000] WARN Error while fetching metadata: {orders=LEADER_NOT_AVAILABLE}\n";
+const LOG: &str = "[2026-01-31 10:00:00,000] WARN [Consumer clientId=console-consumer] Slow\n";
 const SCRIPT: &str = "CREATE TABLE t (id INT, headers MAP<STRING, BYTES> METADATA VIRTUAL)
     WITH ('connector' = 'kafka', 'topic' = 't',
     'scan.startup.mode' = 'earliest-offset', 'format' = 'json');
@@ -50,7 +51,9 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
         ("stream.jsonl", lines(|id| format!("{:#}\n", json!({"id": id})))),
         (
             "values.txt",
-            lines(|id| format!("{{\"id\":{id}}}\n")) + "Processed a total of 3 messages",
+            LOG.to_string()
+                + &lines(|id| format!("{{\"id\":{id}}}\n"))
+                + "Processed a total of 3 messages",
         ),
         ("keys.txt", NOTICE.to_string() + &lines(|id| format!("k\t{{\"id\":{id}}}\n"))),
         ("a.records.jsonl", lines(|id| format!("{}\n", json!({"key": "k", "value": {"id": id}})))),
@@ -286,10 +289,30 @@ fn without_a_table_the_rows_must_fit_their_header() {
     for (text, refusal) in [
         ("1,a\n2,b\n", "a.csv:1:1: the header has the value `1`"),
         ("Orders\nid,note\n1,a\n", "a.csv:2:4: line 2 has the wrong number of values"),
+        ("u-1,login\nu-2,logout\n", "a.csv:1:1: `u-1` is like the values below it"),
         ("Orders,,\nid,note,at\n", "a.csv:1:9: the header has the column `` twice"),
     ] {
         let file = project.write("a.csv", text.as_bytes());
         let error = read_sample(&file, None, false, &|name| files.load(name)).unwrap_err();
         assert!(error.to_string().contains(refusal), "{error}");
     }
+}
+
+#[test]
+fn an_event_with_a_field_value_is_never_taken_for_a_whole_record() {
+    let project = Project::new();
+    let event = r#"{"value":21.50,"key":"a"}"#;
+    for (name, text) in [("a.rows.jsonl", event.to_string()), ("a.json", format!("[{event}]"))] {
+        let file = project.write(name, text.as_bytes());
+        let given = project.of_application(Kind::KafkaCommand, "", &file, &["--program=true"]);
+        assert_eq!(given, [Given { value: event.into(), key: None, headers: Vec::new() }]);
+    }
+    let find = |lines: &[&str]| {
+        let lines = Vec::from_iter(lines.iter().map(ToString::to_string));
+        input::envelope::find_first("a", &lines).map_err(|why| why[..4].to_string())
+    };
+    assert_eq!(find(&["text", event]), Ok(Some(2)));
+    assert_eq!(find(&[r#"{"value":1,"unit":"m"}"#]), Ok(None));
+    assert_eq!(find(&[event, r#"{"value":1,"unit":"m"}"#]), Err("a:1:".into()));
+    assert_eq!(find(&["text", r#"{"timestamp":7,"value":21.5}"#]), Err("a:2:".into()));
 }

@@ -110,7 +110,7 @@ fn a_plan_or_a_case_of_another_version_is_refused() {
     let output = folder.run(&[&small[..], &["--case", "one.case.json"]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     let case = folder.read("one.case.json");
-    folder.write("old.case.json", &case.replacen("\"version\": 2", "\"version\": 99", 1));
+    folder.write("old.case.json", &case.replacen("\"version\": 3", "\"version\": 99", 1));
     assert_contains(
         &usage_error(&folder, &["replay", "old.case.json"]),
         &["old.case.json", "version 99", "a newer Stormglass"],

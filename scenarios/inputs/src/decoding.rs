@@ -1,6 +1,8 @@
 //! The interface to the decoders for binary sample files (Avro, Parquet, Protobuf), which
 //! `stormglass-samples` implements.
 
+use stormglass_sql_functions::decimal;
+
 /// Maximum size of a binary sample. It applies to the file, to each decompressed part, and to the
 /// decoded records.
 pub const MAX_SAMPLE_BYTES: usize = 256 << 20;
@@ -53,6 +55,28 @@ impl SampleValue {
     pub(crate) fn field(&self, name: &str) -> Option<&SampleValue> {
         let SampleValue::Row(fields) = self else { return None };
         fields.iter().find(|(field, _)| field == name).map(|(_, value)| value)
+    }
+}
+
+/// The meaning of a string where Avro's JSON encoding has a decimal. The encoding has a character
+/// for each byte, but some consumers print the digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DumpedDecimal {
+    /// The bytes of the unscaled number.
+    Bytes,
+    /// The number as people write it.
+    Digits,
+}
+
+impl DumpedDecimal {
+    /// Returns `None` if the text is as likely one as the other.
+    pub fn of(text: &str) -> Option<DumpedDecimal> {
+        match text.as_bytes() {
+            [b'0'..=b'9', b'.', b'0'..=b'9'] => None,
+            // Fewer than one in 100,000 values of four bytes spell a number.
+            [_, _, _, _, ..] if decimal::parse(text).is_some() => Some(DumpedDecimal::Digits),
+            _ => Some(DumpedDecimal::Bytes),
+        }
     }
 }
 

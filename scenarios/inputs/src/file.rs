@@ -133,10 +133,10 @@ impl ByteLines {
     fn read_more(&mut self) -> Result<(), String> {
         self.buffer.drain(..std::mem::take(&mut self.start));
         let length = self.buffer.len() + self.decoder.pending();
-        if length >= MAX_SAMPLE_BYTES {
+        if length > MAX_SAMPLE_BYTES {
             return Err(too_large("a line or a JSON value"));
         }
-        let wanted = CHUNK_BYTES.max(length);
+        let wanted = CHUNK_BYTES.max(length).min(MAX_SAMPLE_BYTES + 1 - length);
         let mut bytes = Vec::with_capacity(wanted);
         self.is_at_end = (self.reader)(wanted, &mut bytes)? < wanted;
         self.decoder.push(&bytes, self.is_at_end, &mut self.buffer).map_err(|why| why.to_string())

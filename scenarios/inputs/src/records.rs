@@ -39,7 +39,7 @@ use sample::Sample;
 pub use sample::dump::{ConsoleLayout, DumpFormat};
 use sample::reader::{Batches, SampleReader};
 pub use sample::whole_file::{measure, read_sample, split_headers};
-pub use sample::{BinaryFormat, SampleFormat};
+pub use sample::{BinaryFormat, SampleFormat, has_plain_rows};
 pub use subset::kept_subset;
 use tables::TopicTable;
 pub use zipf::{Zipf, word};
@@ -128,8 +128,8 @@ fn build(
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
     match &input.source {
-        InputSource::Csv { file: name, limit, key, timestamp, headers }
-        | InputSource::Jsonl { file: name, limit, key, timestamp, headers } => {
+        InputSource::Csv { file: name, limit, key, timestamp, headers, lenient, .. }
+        | InputSource::Jsonl { file: name, limit, key, timestamp, headers, lenient, .. } => {
             // A file is opened once, because it can be a pipe.
             let mut file = loader(name).map_err(|why| Diagnostic::new("", why))?;
             if let Some(table) = table.filter(|table| file.entries.is_some() && table.has_files()) {
@@ -157,6 +157,9 @@ fn build(
                 partitions: input.partitions,
                 may_be_empty: !needs_records,
                 is_for_avro: false,
+                is_lenient: *lenient,
+                is_by_position: matches!(input.source, InputSource::Csv { by_position: true, .. }),
+                keeps_unread_headers: input.source.keeps_unread_headers(),
             };
             let format = sample.format(&mut file)?;
             let store = file.store.take();

@@ -44,7 +44,8 @@ impl Format {
     /// Returns the version that this build writes.
     pub const fn version(self) -> u32 {
         match self {
-            Format::Case | Format::Scenario | Format::Project | Format::Baseline => 2,
+            Format::Case => 3,
+            Format::Scenario | Format::Project | Format::Baseline => 2,
             Format::FaultPlan | Format::RunFolder | Format::Snapshot | Format::FlinkAnswers => 1,
         }
     }
@@ -115,10 +116,18 @@ pub fn migrate_case(text: &str) -> Result<String, String> {
         if keys.contains_key("scenario") {
             case = with_key(&case, "defaults", &Value::from(DEFAULTS_OF_VERSION_1));
         }
-        if keys.contains_key("files") {
-            case = with_key(&case, "matches-by-position", &true.into());
+    }
+    if version < 3 && keys.contains_key("verdict") {
+        if keys.contains_key("scenario") {
+            let mut sample_keys = vec!["csv.lenient", "jsonl.lenient"];
+            // In version 2, this key marks a case that version 1 has written.
+            if version < 2 || keys.contains_key("matches-by-position") {
+                sample_keys.extend(["csv.by-position", "jsonl.unread-headers"]);
+                case = case.replace(r#""matches-by-position""#, r#""sample-keys""#);
+            }
+            case = with_key(&case, "sample-keys", &sample_keys.into());
         }
-        case = with_key(&case, VERSION_KEY, &2.into());
+        case = with_key(&case, VERSION_KEY, &3.into());
     }
     Ok(case)
 }
@@ -241,7 +250,7 @@ mod tests {
                 format!("{{\n  \"version\": 1,\n  \"verdict\": \"failed\",\n  \"{key}\": 7\n}}\n");
             let migrated = migrate_case(&old).unwrap();
             let case: Value = serde_json::from_str(&migrated).unwrap();
-            assert_eq!((&case["version"], &case["kind"]), (&json!(2), &json!(kind)));
+            assert_eq!((&case["version"], &case["kind"]), (&json!(3), &json!(kind)));
             assert_eq!(case["defaults"].is_string(), kind == "scenario");
             assert!(migrated.lines().nth(3).unwrap().contains(key), "{migrated}");
             assert_eq!(migrate_case(&migrated).unwrap(), migrated);

@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use stormglass_applications::input;
+use stormglass_applications::input::{self, envelope};
 use stormglass_applications::job::{
     ApplicationJob, DEFAULT_BROKERS, Executable, InputTopic, Postgres, Services, Stub,
 };
@@ -17,6 +17,7 @@ use stormglass_format::secrets::{
     DUMMY_PASSWORDS, Secrets, hide_arguments, hide_value, hide_variable,
 };
 use stormglass_harness::campaign::fingerprint::code_files;
+use stormglass_harness::command::job_id::split_folder;
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
 use stormglass_inputs::file::LineFormat;
@@ -157,6 +158,15 @@ fn read_records(input: &mut InputTopic) -> Result<(), CommandError> {
         note!("note: the first line of {} is its header, and no record", input.file);
     }
     input.set_records(format, batches);
+    if envelope::is_allowed(&input.file, format)
+        && let Some(line) = envelope::find_first(&input.file, &input.lines)?
+    {
+        note!(
+            "note: {}:{line} is a whole record, with its value in `value`; with the ending \
+             .rows.jsonl, each line is a value",
+            input.file
+        );
+    }
     let is_malformed =
         |line: &String| !line.is_empty() && serde_json::from_str::<IgnoredAny>(line).is_err();
     if format == SampleFormat::Lines(LineFormat::JsonLines)
@@ -209,13 +219,6 @@ pub(super) fn named_files(job: &ApplicationJob) -> Vec<PathBuf> {
 
 fn name_of(path: &str) -> String {
     Path::new(path).file_stem().unwrap_or_default().display().to_string()
-}
-
-/// Returns the folder of a command, and the rest. A project file or a case in another folder starts
-/// its command with `cd FOLDER &&`.
-pub(super) fn split_folder(line: &str) -> (&str, &str) {
-    let parts = line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && "));
-    parts.map_or(("", line), |(folder, rest)| (folder.trim_matches('\''), rest))
 }
 
 /// Parses `--program`. The job is named after the last file in the command, or else after its

@@ -200,6 +200,9 @@ fn a_sample_that_would_need_a_guess_is_refused_with_its_line() {
         ("csv", "a.csv", "id,amount,paid\n1,2,true\nTotal,2,true\n", 3, "Total"),
         ("json", "a.csv", "id,amount,paid\n1,2,maybe\n", 2, "`paid` is BOOLEAN"),
         ("csv', 'csv.field-delimiter' = '|", "a.csv", "id|total|paid\n1|2|true\n", 1, "`amount`"),
+        ("json", "a.tsv", "id\tamount\tpaid\n1\tNULL\ttrue\n", 2, "may be a null or a text"),
+        ("json", "a.txt", "CreateTime:5|k|{\"id\":1}\n", 1, "without `key.separator`"),
+        ("json", "a.txt", "id\tamount\tpaid\n1\t2\ttrue\n", 1, "the ending .csv or .tsv"),
         ("json", "a.jsonl", "{\"id\":1}\n{\"id\":2},\n", 2, "`,` follows the JSON value"),
         ("json", "a.jsonl", "{\"id\":1}{\"id\":\n", 1, "follows the JSON value"),
         ("json", "a.json", "[\n{\"id\":1},\n{\"id\":2}\n{\"id\":3}]\n", 4, "this is not JSON"),
@@ -214,6 +217,46 @@ fn a_sample_that_would_need_a_guess_is_refused_with_its_line() {
     std::fs::write(folder.path("latin.csv"), b"id\n1\n\xe4\n").unwrap();
     let output = select(&folder, "*", &kafka("id STRING", "json"), "latin.csv");
     assert_shows(&output, 64, &["latin.csv", "line 3 is not UTF-8"]);
+}
+
+#[test]
+fn a_word_for_null_is_a_text_only_in_quotes() {
+    let folder = samples("null-words");
+    let table = kafka("note STRING", "json");
+    for word in ["NULL", "null", "\\N"] {
+        folder.write("a.csv", &format!("note\n{word}\n"));
+        assert_shows(&select(&folder, "*", &table, "a.csv"), 64, &["a.csv:2:", "needs quotes"]);
+        folder.write("a.csv", &format!("note\n\"{word}\"\n"));
+        let row = serde_json::json!({ "note": word }).to_string();
+        assert_shows(&select(&folder, "*", &table, "a.csv"), 0, &[&row]);
+    }
+}
+
+#[test]
+fn the_key_in_a_dump_is_no_part_of_a_csv_value() {
+    let folder = samples("keyed-csv");
+    let read =
+        |format, file| select(&folder, "*", &kafka("name STRING, note STRING", format), file);
+    folder.write("clean.txt", "a,x\t1\nb,y\t2\nc,z\t3\n");
+    let clean = rows(read("csv", "clean.txt"));
+    assert!(clean[0].contains(r#"{"name":"a","note":"x\t1"}"#));
+    folder.write("keyed.txt", "a\ta,x\nb\tb,y\nc\tc,z\n");
+    assert_shows(&read("csv", "keyed.txt"), 64, &["keyed.txt:1:", "`a` may be a key"]);
+    let keyed = rows(read("csv', 'key.format' = 'raw', 'key.fields' = 'name", "keyed.txt"));
+    assert!(keyed[0].contains(r#"{"name":"a","note":"x"}"#));
+}
+
+#[test]
+fn a_decimal_in_an_avro_dump_is_its_bytes_or_its_digits() {
+    let folder = samples("decimals");
+    let read = |text: &str| {
+        folder.write("a.txt", &format!(r#"{{"price":{{"bytes":"{text}"}}}}"#));
+        select(&folder, "*", &kafka("price DECIMAL(12, 2)", "avro"), "a.txt")
+    };
+    for text in [r"\u0004\u00e2", "12.50", "12.5"] {
+        assert_shows(&read(text), 0, &[r#""price":12.5"#]);
+    }
+    assert_shows(&read("1.5"), 64, &["a.txt:1:", "`price`"]);
 }
 
 #[test]

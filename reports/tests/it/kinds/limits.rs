@@ -169,20 +169,21 @@ fn a_string_beyond_its_limit_is_an_error_of_the_job() {
 }
 
 #[test]
-#[cfg(feature = "parquet")]
 fn a_sample_beyond_its_limit_is_refused() {
     let folder = Folder::new("limits-sample");
-    folder.write("t.parquet", "PAR1");
-    let file = std::fs::File::options().write(true).open(folder.path("t.parquet")).unwrap();
-    file.set_len(stated("sample-bytes") + 1).unwrap();
     folder.write(
         "job.sql",
         "CREATE TABLE t (s STRING) WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json');
          SELECT s FROM t;",
     );
-    let output = capped(&folder, "run job.sql --input t=t.parquet");
-    std::fs::remove_file(folder.path("t.parquet")).unwrap();
-    assert_says(&output, 64, "the size limit for samples");
+    for (name, start) in [("t.parquet", "PAR1"), ("t.jsonl", "{")] {
+        folder.write(name, start);
+        let file = std::fs::File::options().write(true).open(folder.path(name)).unwrap();
+        file.set_len(stated("sample-bytes") + 1).unwrap();
+        let output = capped(&folder, &format!("run job.sql --input t={name}"));
+        std::fs::remove_file(folder.path(name)).unwrap();
+        assert_says(&output, 64, "the size limit for samples");
+    }
 }
 
 /// Returns the rows of `t` in windows of `size` that start or grow each second.
@@ -308,6 +309,8 @@ mod kafka_applications {
         for (arguments, options) in [
             ("records", ""),
             ("tiny_records", ""),
+            ("compressed_records", ""),
+            ("schemas 500000", "--env 'REGISTRY={registry}'"),
             ("topics 100 1000", ""),
             ("requests", "--http stub:80 --env 'STUB={stub:80}'"),
             ("lines", ""),
@@ -333,28 +336,43 @@ mod kafka_applications {
         assert_says(&flood(&project, &line, ""), 2, &format!("a line of more than {max} MB"));
     }
 
-    #[test]
-    #[ignore = "slow: a JVM"]
-    fn a_jar_that_prints_without_end_is_inconclusive() {
-        let Some(project) = project("limits-jar") else { return };
-        project.folder.write(
-            "Main.java",
-            "import java.io.*;
-             public class Main { public static void main(String[] words) throws IOException {
-                 var out = new FileOutputStream(FileDescriptor.out);
-                 byte[] line = (\"x\".repeat(10_000) + '\\n').getBytes();
-                 while (true) out.write(line); } }",
-        );
+    /// Runs a jar whose `main` has this body. By default, a JVM alone reserves more than the cap.
+    fn run_jar(project: &Project, body: &str, jvm_options: &str) -> CliOutput {
+        let main = "public static void main(String[] words) throws IOException";
+        let source = format!("import java.io.*; public class Main {{ {main} {{ {body} }} }}");
+        project.folder.write("Main.java", &source);
         project.folder.shell(
             "PATH=${JAVA_HOME:+$JAVA_HOME/bin:}$PATH; javac -d c Main.java; jar cf app.jar -C c .",
         );
         let jar = format!("app.jar --class Main --class-path '{}/4.4.0'", project.clients);
-        // By default, a JVM alone reserves more than the cap.
-        let output = project.folder.shell(&format!(
-            "export JAVA_TOOL_OPTIONS='-Xmx256m -XX:CompressedClassSpaceSize=128m' \\
+        project.folder.shell(&format!(
+            "export JAVA_TOOL_OPTIONS='{jvm_options} -XX:CompressedClassSpaceSize=128m' \\
                MALLOC_ARENA_MAX=2
              {CAP}; stormglass run {jar} --fault none"
-        ));
+        ))
+    }
+
+    #[test]
+    #[ignore = "slow: a JVM"]
+    fn a_jar_that_prints_without_end_is_inconclusive() {
+        let Some(project) = project("limits-jar") else { return };
+        let body = r#"var out = new FileOutputStream(FileDescriptor.out);
+            byte[] line = ("x".repeat(10_000) + '\n').getBytes();
+            while (true) out.write(line);"#;
+        let output = run_jar(&project, body, "-Xmx256m");
         assert_says(&output, 2, &format!("more than {} MB", stated("jvm-answer")));
+    }
+
+    #[test]
+    #[ignore = "slow: a JVM"]
+    fn a_jar_that_fills_its_heap_is_inconclusive() {
+        let Some(project) = project("limits-heap") else { return };
+        let body = format!(
+            r#"var kept = new byte[{}][];
+            for (int at = 0; at < kept.length; at++) kept[at] = new byte[1 << 20];
+            System.out.println("all fit: " + kept.length);"#,
+            stated("jvm-heap") + 1
+        );
+        assert_says(&run_jar(&project, &body, ""), 2, "OutOfMemoryError");
     }
 }

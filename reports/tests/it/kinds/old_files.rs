@@ -98,6 +98,39 @@ fn cases_with_samples_that_are_read_otherwise_today() {
     }
 }
 
+/// The CSV file has `NULL` as a text, and ends with a row without values.
+#[test]
+fn cases_of_version_2() {
+    let folder = &copy_of("version-2", "cases");
+    run(folder, &[64], "run job.sql --input scans=scans.csv");
+    assert_replays(folder, "passed", "nulls.case.json");
+    assert_replays(folder, "passed", "nulls.case.json --recorded");
+    // Version 2 has pinned a case of version 1.
+    let folder = &copy_of("sql", "pinned-again");
+    folder.shell(&format!("cp '{STORED}/files/version-2/pinned-again.case.json' cases"));
+    assert_replays(folder, "failed", "cases/pinned-again.case.json");
+}
+
+/// The header lacks a column, and names the key.
+#[test]
+fn a_case_matches_columns_by_position_and_its_key_by_name() {
+    let folder = &copy_of("samples", "keyed");
+    assert_replays(folder, "passed", "keyed.case.json");
+    assert_replays(folder, "passed", "keyed.case.json --recorded");
+}
+
+/// Version 1 has hashed the headers of the dump, although the script does not read them.
+#[test]
+fn a_case_recognises_a_dump_that_is_too_large_for_a_copy() {
+    let folder = &copy_of("samples", "large");
+    let dump = folder.read("scans.kcat").replace("trace", &"t".repeat(400_000));
+    folder.write("large.kcat", &dump);
+    assert_replays(folder, "passed", "large.case.json");
+    assert_replays(folder, "passed", "large.case.json --recorded");
+    folder.write("large.kcat", &dump.replace("cork", "york"));
+    assert_says(&run(folder, &[64], "replay large.case.json"), 64, "has changed");
+}
+
 #[test]
 fn a_case_opens_with_a_copy_whose_lines_end_with_crlf() {
     let folder = &copy_of("samples", "crlf");

@@ -1,14 +1,13 @@
 //! The input of an application as Kafka records.
 //!
 //! A job keeps each sample as lines, and so does its case. Each line is a record's value, unless it
-//! is an *envelope*: a JSON object with `value` and no keys besides `key`, `timestamp`, `partition`
-//! and `headers`.
+//! is an [`envelope`].
 
 use std::collections::BTreeMap;
 
 use apache_avro::Schema;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use stormglass_connectors::kafka::model::record::TopicRecord;
 use stormglass_inputs::file::{Batch, is_csv, serialized};
 use stormglass_inputs::records::SampleFormat;
@@ -18,11 +17,10 @@ use crate::job::{EPOCH, InputTopic};
 use crate::rows::{Row, decode};
 
 mod avro;
+pub mod envelope;
 #[cfg(test)]
 mod tests;
 
-/// The keys of a JSON line that describes a whole record and not just its value.
-const ENVELOPE: [&str; 5] = ["key", "value", "timestamp", "partition", "headers"];
 /// Records without a timestamp are spread over this many milliseconds before the run.
 const TIME_SPAN: i64 = 60_000;
 
@@ -42,16 +40,18 @@ impl InputTopic {
             Ok(text) => json!(text),
             Err(_) => json!({"$hex": String::from_iter(bytes.iter().map(|b| format!("{b:02x}")))}),
         };
+        let has_only_values = !envelope::is_allowed(&self.file, format);
+        let hides_envelope = |line: &str| has_only_values && envelope::is_line(line);
         for Batch { records, lines, partition } in batches {
             for (record, number) in records.iter().zip(lines) {
                 self.lines.resize(self.lines.len().max(number - 1), String::new());
                 let value = match format {
-                    SampleFormat::Lines(_) => {
+                    SampleFormat::Lines(_) if !hides_envelope(&record.text) => {
                         self.lines.push(record.text.to_string());
                         continue;
                     }
                     // Unlike the strings of a dump, these are not in Avro's JSON encoding.
-                    SampleFormat::Csv if self.avro_schema.is_some() => {
+                    SampleFormat::Csv | SampleFormat::Lines(_) if self.avro_schema.is_some() => {
                         serde_json::from_str(&record.text).ok()
                     }
                     _ => record.value().map(bytes),
@@ -127,10 +127,7 @@ fn parse(
     avro: Option<(u32, &Schema)>,
 ) -> Result<InputRecord, String> {
     let json = serde_json::from_str(line).unwrap_or(Value::from(line));
-    let is_envelope = |fields: &&Map<String, Value>| {
-        fields.contains_key("value") && fields.keys().all(|key| ENVELOPE.contains(&key.as_str()))
-    };
-    let envelope = json.as_object().filter(is_envelope);
+    let envelope = json.as_object().filter(|fields| envelope::has_its_keys(fields));
     let field = |name| envelope.and_then(|fields| fields.get(name)).unwrap_or(&Value::Null);
     let content = if envelope.is_some() { field("value") } else { &json };
     // The value of a dump is a string, which can have the JSON with the fields.

@@ -122,6 +122,13 @@ pub enum InputSource {
         /// The columns that are the headers of each record.
         #[setting(default)]
         headers: Vec<String>,
+        /// Whether rows reach the job even if they are ambiguous or do not fit it.
+        #[setting(default)]
+        lenient: bool,
+        /// Whether columns are matched by position if the header lacks one of their names. A job
+        /// without columns gets rows of any width.
+        #[setting(default)]
+        by_position: bool,
     },
     /// The lines of a file with one JSON object per line, or a sample from kcat, Kafka's console
     /// consumer, Avro, Parquet or Protobuf.
@@ -142,6 +149,13 @@ pub enum InputSource {
         /// The fields that are the headers of each record.
         #[setting(default)]
         headers: Vec<String>,
+        /// Whether a line reaches the job even if it is ambiguous, or has text after its JSON.
+        #[setting(default)]
+        lenient: bool,
+        /// Whether the records of a dump, and their copies in a case, keep their headers even if
+        /// the script does not read them.
+        #[setting(default)]
+        unread_headers: bool,
     },
     /// Generated rows for a table of `topology.script`, or the records that a source of
     /// `topology.jar` generates itself.
@@ -229,10 +243,23 @@ impl InputSource {
         }
     }
 
+    /// Whether the records of a dump keep the headers that their script does not read.
+    pub fn keeps_unread_headers(&self) -> bool {
+        matches!(self, InputSource::Jsonl { unread_headers: true, .. })
+    }
+
     /// Creates a source of the rows of a CSV file, without keys, timestamps and headers.
     pub fn csv(file: &str, limit: Option<u64>) -> InputSource {
         let file = file.to_string();
-        InputSource::Csv { file, limit, key: None, timestamp: None, headers: Vec::new() }
+        InputSource::Csv {
+            file,
+            limit,
+            key: None,
+            timestamp: None,
+            headers: Vec::new(),
+            lenient: false,
+            by_position: false,
+        }
     }
 
     /// Creates a source of `count` words, drawn by the run's seed from a Zipf distribution.

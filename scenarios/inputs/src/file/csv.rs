@@ -15,11 +15,12 @@ use stormglass_sim::time::Instant;
 use crate::file::fields::{RecordFields, TIMESTAMP_HELP};
 use crate::file::{Batch, Chunk, RecordParser, has_ending};
 
+mod header;
 #[cfg(test)]
 mod tests;
 
 /// The header of a file whose rows are records as they are written.
-pub const NO_NAMES: &str = "record";
+const NO_NAMES: &str = "record";
 
 /// A row of a file, without its line end.
 #[derive(Clone, Copy, Debug, Default)]
@@ -136,7 +137,7 @@ fn is_one_row(row: &str, delimiter: u8) -> bool {
 }
 
 impl<'a> CsvFile<'a> {
-    /// Reads the header, which is the first line that is not empty. `name` appears in errors.
+    /// Reads the header, which is the first line after any preamble. `name` appears in errors.
     ///
     /// # Errors
     /// If the file is empty.
@@ -159,13 +160,14 @@ impl<'a> CsvFile<'a> {
 
     /// Returns false if the header ends in a later chunk.
     fn read_header(&mut self) -> Result<bool, Diagnostic> {
-        let line = self.rest.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+        let line = self.rest.lines().find(|line| !header::is_preamble(line)).unwrap_or_default();
         let expected = if has_ending(self.name, &[".tsv"]) { b'\t' } else { self.delimiter };
         // A header of one name has no delimiter, so the last candidate wins.
         let candidates = [b';', b'\t', b',', self.delimiter, expected].into_iter();
         let count = |delimiter: &u8| CsvFields::with_delimiter(line, *delimiter).count();
-        self.delimiter = candidates.max_by_key(count).unwrap_or(expected);
-        let header = self.find(|row| !row.text.trim().is_empty());
+        let declared = self.rest.lines().next().and_then(header::declared_delimiter);
+        self.delimiter = declared.or(candidates.max_by_key(count)).unwrap_or(expected);
+        let header = self.find(|row| !header::is_preamble(row.text));
         if header.is_none() && self.chunk.is_last {
             let problem = Diagnostic::new("", format!("`{}` is empty", self.name));
             return Err(problem.help("it needs a header line and at least one row"));
@@ -195,8 +197,8 @@ impl<'a> CsvFile<'a> {
         let bytes = block.as_bytes();
         while records.len() < limit
             && let Some((length, commas)) = measure_line(&bytes[start..], self.delimiter)
-            && length > 1
             && bytes[start] != b' '
+            && length > commas + 1
             && width.is_none_or(|width| commas + 1 == width)
             && let end = start + length - usize::from(bytes[start + length - 1] == b'\r')
             && bytes[start..end] != *header.as_bytes()
@@ -279,83 +281,18 @@ impl<'a> CsvFile<'a> {
         Err(problem.help("end the value with a quote, and write a quote within it as \"\""))
     }
 
-    /// Returns the position of a column. `columns` are all that are wanted: their exact names take
-    /// precedence over one in another case.
-    fn find_column(&self, column: &str, columns: &[String]) -> Result<Option<usize>, Diagnostic> {
-        let names = self.header.values();
-        let has_exact = names.iter().any(|name| name == column);
-        let is_match = |name: &String| {
-            name == column
-                || !has_exact && name.eq_ignore_ascii_case(column) && !columns.contains(name)
-        };
-        let mut positions = (0..names.len()).filter(|at| is_match(&names[*at]));
-        let first = positions.next();
-        let Some(again) = positions.next() else { return Ok(first) };
-        let message = format!("the header has the column `{column}` twice");
-        Err(self.error_at(self.header, again, message).help("rename or remove one"))
-    }
-
-    /// Refuses a first line that is evidently a row.
-    fn check_header(&self, help: &str) -> Result<(), Diagnostic> {
-        let is_value = |name: &String| {
-            name.starts_with(|first: char| first.is_ascii_digit() || first == '-')
-                && !name.contains(char::is_alphabetic)
-        };
-        let names = self.header.values();
-        let Some(at) = names.iter().position(is_value) else { return Ok(()) };
-        let message = format!("the header has the value `{}` instead of a column name", names[at]);
-        Err(self.error_at(self.header, at, message).help(help))
-    }
-
-    /// Returns the position of each of `columns` in the rows.
-    fn find_columns(&self, columns: &[String]) -> Result<Vec<usize>, Diagnostic> {
-        let help = format!("begin the file with a header that has the names {}", columns.join(","));
-        let mut later_names = self.header.raw_fields().skip(1).peekable();
-        if later_names.peek().is_some() && later_names.all(|name| name.starts_with(' ')) {
-            let problem = self.error_at(self.header, 1, "a space follows each delimiter".into());
-            return Err(problem.help("remove these in all lines: they would be part of the values"));
-        }
-        let mut positions = Vec::new();
-        for column in columns {
-            let Some(position) = self.find_column(column, columns)? else {
-                self.check_header(&help)?;
-                let message = format!("there is no column `{column}`");
-                return Err(self.error_at(self.header, usize::MAX, message).help(help));
-            };
-            positions.push(position);
-        }
-        Ok(positions)
-    }
-
-    /// Returns the positions of the columns that hold the key, the timestamp and the headers of a
-    /// record.
-    fn find_named<'n>(
-        &self,
-        named: RecordFields<'n>,
-    ) -> Result<BTreeMap<&'n str, usize>, Diagnostic> {
-        let mut positions = BTreeMap::new();
-        for (setting, column) in named.names() {
-            let Some(index) = self.find_column(column, &[])? else {
-                let names = self.header.values();
-                let message = format!("there is no column `{column}`, which `csv.{setting}` names");
-                let help = suggest(column, names.iter().map(String::as_str), "columns");
-                return Err(self.error_at(self.header, names.len(), message).help(help));
-            };
-            positions.insert(column, index);
-        }
-        Ok(positions)
-    }
-
     /// Finds the columns that a parser asks for.
     fn columns<'n>(&self, parser: &CsvParser<'n>) -> Result<CsvColumns<'n>, Diagnostic> {
         let positions = self.find_named(parser.named)?;
         let names = self.header.raw_fields().count();
         let (order, width) = match &parser.layout {
             Some(RecordLayout::Columns(columns) | RecordLayout::UncheckedColumns(columns)) => {
-                if self.header.text == NO_NAMES {
+                let by_name = self.find_columns(columns);
+                let may_guess = parser.is_by_position && [1, columns.len()].contains(&names);
+                if self.header.text == NO_NAMES || by_name.is_err() && may_guess {
                     (Some(Vec::from_iter(0..columns.len())), columns.len())
                 } else {
-                    (Some(self.find_columns(columns)?), names)
+                    (Some(by_name?), names)
                 }
             }
             Some(RecordLayout::Tables(tables))
@@ -368,6 +305,7 @@ impl<'a> CsvFile<'a> {
                 );
                 return Err(problem.help("begin the file with a header, such as the line `record`"));
             }
+            Some(RecordLayout::Tables(_)) | None if parser.is_by_position => (None, 0),
             Some(RecordLayout::Tables(_)) | None => {
                 self.check_header("begin the file with a header, such as the line `record`")?;
                 (None, 0)
@@ -378,7 +316,8 @@ impl<'a> CsvFile<'a> {
             self.delimiter != parser.delimiter || !order.iter().copied().eq(0..width)
         });
         // In a single column, a value can be equal to the name.
-        let header = if names > 1 { self.header.text.into() } else { "\n".into() };
+        let header =
+            if names > 1 && !parser.is_lenient { self.header.text.into() } else { "\n".into() };
         Ok(CsvColumns { positions, order, width, delimiter: self.delimiter, header })
     }
 
@@ -416,6 +355,10 @@ pub(crate) struct CsvParser<'a> {
     /// The delimiter of the fields in a record that has the layout.
     pub(crate) delimiter: u8,
     pub(crate) named: RecordFields<'a>,
+    /// Whether a header or a row that is ambiguous is read instead of refused.
+    pub(crate) is_lenient: bool,
+    /// Whether columns are matched by position if the header lacks one of their names.
+    pub(crate) is_by_position: bool,
     /// `None` before the header.
     pub(crate) columns: Option<CsvColumns<'a>>,
 }
@@ -423,9 +366,7 @@ pub(crate) struct CsvParser<'a> {
 impl CsvParser<'_> {
     /// Asks for the columns that a header names, so that rows stay as they are but must fit it.
     pub(crate) fn follow_header(&mut self, file: &CsvFile<'_>) -> Result<(), Diagnostic> {
-        file.check_header(
-            "add a header, or give the file another ending if each line is a record",
-        )?;
+        file.check_header(header::MISSING_HELP)?;
         if file.header.text != NO_NAMES {
             self.layout = Some(RecordLayout::Columns(file.header.values()));
             self.delimiter = file.delimiter;
@@ -480,6 +421,15 @@ impl RecordParser for CsvParser<'_> {
                 && (is_checked || file.rest.trim_start().is_empty())
             {
                 continue;
+            }
+            // A spreadsheet also exports the rows that only have a format.
+            let is_last = chunk.is_last && file.rest.trim().is_empty();
+            let has_no_values = row.text.bytes().all(|byte| byte == file.delimiter);
+            if is_last && has_no_values && width > 1 && !self.is_lenient {
+                let problem = file.error_at(row, 0, "the last row has no values".into());
+                return Err(
+                    problem.help("remove the empty rows at the end, or move one of nulls up")
+                );
             }
             match layout {
                 Some(RecordLayout::Columns(_)) => file.check_width(row, width)?,

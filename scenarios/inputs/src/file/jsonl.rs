@@ -16,6 +16,8 @@ use crate::file::tool_output::{is_kcat, is_notice};
 use crate::file::{Batch, Chunk, RecordParser, has_ending};
 
 const HELP: &str = "write one JSON object per line, whose fields fit the declared columns";
+const HEADER_HELP: &str = "if this line is a header, give the file the ending .csv or .tsv; \
+                           otherwise write one record per line, in the format of its table";
 
 /// Returns the contents of a string, `None` for null, and any other value as it is written.
 pub(crate) fn text_of(json: &str) -> Option<String> {
@@ -195,7 +197,9 @@ impl<F: Fn(Record) -> Result<Record, String>> JsonlParser<'_, F> {
             record = named.map_err(|why| self.error(chunk, line, why, TIMESTAMP_HELP))?;
             self.seen.get_or_insert_default().extend(fields.into_keys());
         }
-        (self.convert)(record).map_err(|why| self.error(chunk, line, why, HELP))
+        let may_be_header = line == 1 && !record.text.starts_with(['{', '[']);
+        let help = if may_be_header { HEADER_HELP } else { HELP };
+        (self.convert)(record).map_err(|why| self.error(chunk, line, why, help))
     }
 
     /// Checks that each named field was in some record.

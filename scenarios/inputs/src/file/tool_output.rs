@@ -18,6 +18,9 @@ pub(crate) fn is_notice(line: &[u8]) -> bool {
     if line.starts_with(b"Processed a total of ") {
         return line.trim_ascii_end().ends_with(b" messages");
     }
+    if line.starts_with(b"[20") {
+        return memchr::memmem::find(line, b" [Consumer clientId=console-consumer").is_some();
+    }
     !line.starts_with(b"{") && NOTICES.iter().any(|start| line.starts_with(start.as_bytes()))
 }
 

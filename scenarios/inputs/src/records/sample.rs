@@ -24,11 +24,15 @@ mod options;
 pub(super) mod reader;
 pub(super) mod whole_file;
 
-/// Ending of a file whose lines are rows in JSON, whatever the format of their table.
-pub(super) const PLAIN_ROWS: &str = ".rows.jsonl";
 const CORRUPT_HELP: &str = "if the file is truncated or corrupt, export it again; if too large, \
                             export less, or JSON lines";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
+
+/// Whether the name of a file says that its lines are rows in JSON, whatever the format of their
+/// table.
+pub fn has_plain_rows(name: &str) -> bool {
+    has_ending(name, &[".rows.jsonl"])
+}
 
 /// A format that needs a decoder.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -112,7 +116,7 @@ impl Sample<'_> {
     /// is JSON.
     fn text_format(self, head: &[u8]) -> SampleFormat {
         let is_json = match self.table {
-            Some(table) => has_json(table) || has_ending(self.name, &[PLAIN_ROWS]),
+            Some(table) => has_json(table) || has_plain_rows(self.name),
             None => has_ending(self.name, &[".json", ".jsonl", ".ndjson"]),
         };
         if self.is_csv {

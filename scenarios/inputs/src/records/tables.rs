@@ -9,8 +9,8 @@ use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{SCRIPT_EPOCH, TableCodec, TableConnector, TableDescription, is_hidden};
 
 use super::irregularities::Arrivals;
-use super::sample::{PLAIN_ROWS, Sample};
-use crate::file::{Loader, has_ending};
+use super::sample::{Sample, has_plain_rows};
+use crate::file::Loader;
 
 /// A table of a script, for which a topic is filled.
 #[derive(Clone, Copy)]
@@ -97,7 +97,7 @@ impl<'a> TopicTable<'a> {
         self,
         file: &str,
     ) -> impl Fn(Record) -> Result<Record, String> + use<'a> {
-        let has_plain_rows = has_ending(file, &[PLAIN_ROWS]);
+        let has_plain_rows = has_plain_rows(file);
         let codec = self.codec();
         move |line| {
             let Some(codec) = codec else { return Ok(line) };

@@ -348,8 +348,15 @@ fn a_topic_cannot_differ_from_the_input_in_its_end_or_its_retention() {
 fn a_file_of_whole_records_sets_all_their_parts() {
     let mut scenario = words(1, Rate::per_second(10));
     let (file, headers) = ("in.records.jsonl".to_string(), Vec::new());
-    scenario.input.source =
-        InputSource::Jsonl { file, limit: None, key: None, timestamp: None, headers };
+    scenario.input.source = InputSource::Jsonl {
+        file,
+        limit: None,
+        key: None,
+        timestamp: None,
+        headers,
+        lenient: false,
+        unread_headers: false,
+    };
     let read = |text: &'static str| for_input(&scenario, 1, &|_| Ok(InputFile::from_text(text)));
     let log = read(
         r#"{"key":"a","value":"base64:AP8=","partition":3,"timestamp":7,"headers":{"h":"x"}}

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSource, Scenario};
+use stormglass_format::scenario::{InputSource, Override, Scenario};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
@@ -60,9 +60,10 @@ pub struct Case {
     /// Copies of the input files and the expected rows, by the names that the scenario uses.
     #[setting(default)]
     pub files: BTreeMap<String, Lines>,
-    /// Whether the columns of a copy in CSV are matched by position if its header lacks one.
+    /// The keys, such as `csv.lenient`, that make each sample mean what it did in an earlier
+    /// release. Only the file has them; they become settings.
     #[setting(default)]
-    pub matches_by_position: Option<bool>,
+    pub sample_keys: Option<Vec<String>>,
     /// The names of the headers that each copy lacks, because the job could not read them.
     #[setting(default)]
     pub omitted_headers: BTreeMap<String, Vec<String>>,
@@ -110,7 +111,7 @@ impl Case {
             settings,
             overrides: job::overrides_of_run(scenario)?,
             files: BTreeMap::new(),
-            matches_by_position: None,
+            sample_keys: None,
             omitted_headers: BTreeMap::new(),
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
@@ -210,13 +211,35 @@ impl Case {
         let stored = case.defaults.take().unwrap_or_default();
         // An invalid scenario is reported when the case runs.
         if let Ok(scenario) = case.scenario() {
-            for old in defaults::changed(&stored, &scenario) {
-                // The job had no value, so today's job decides the key if it has one.
+            let of_samples = case.take_sample_settings(&scenario);
+            for old in defaults::changed(&stored, &scenario).into_iter().chain(of_samples) {
+                // The job had no value, so today's job decides any key but those of the input.
                 case.overrides.insert(old.key().into(), String::new());
                 case.settings.push(old.into());
             }
         }
         Ok(case)
+    }
+
+    /// Returns a setting for each of the [`Case::sample_keys`] and each topic that it applies to.
+    fn take_sample_settings(&mut self, scenario: &Scenario) -> Vec<Override> {
+        let keys = self.sample_keys.take().unwrap_or_default();
+        let mut settings = Vec::new();
+        for place in scenario.topic_places() {
+            let (source, file) = match &place.settings.source {
+                InputSource::Csv { file, .. } => ("csv", file),
+                InputSource::Jsonl { file, .. } => ("jsonl", file),
+                _ => continue,
+            };
+            let topic = place.path_parts();
+            for key in keys.iter().filter_map(|key| key.strip_prefix(source)?.strip_prefix('.')) {
+                // Only the digest of a file without a copy needs them, and they can be secret.
+                if key != "unread-headers" || !self.files.contains_key(file) {
+                    settings.push(Override::at(&[&topic[..], &[source, key]].concat(), true));
+                }
+            }
+        }
+        settings
     }
 }
 

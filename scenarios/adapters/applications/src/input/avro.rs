@@ -11,6 +11,7 @@ use apache_avro::schema::{NamesRef, ResolvedSchema, SchemaKind};
 use apache_avro::types::Value;
 use apache_avro::writer::datum::GenericDatumWriter;
 use serde_json::value::RawValue;
+use stormglass_inputs::decoding::DumpedDecimal;
 use stormglass_sql_functions::{datetime, decimal};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -142,14 +143,13 @@ impl Encoder<'_> {
         result
     }
 
-    /// Whether a string has the bytes of a decimal, as in Avro's JSON, instead of its digits.
-    fn is_decimal_in_bytes(self, text: &str) -> bool {
+    /// Returns the meaning of a string where a decimal is due, or `None` if it is ambiguous.
+    fn decimal_form(self, text: &str) -> Option<DumpedDecimal> {
         if self.has_byte_texts {
-            // Some consumers print the digits nevertheless.
-            text.len() <= 3 || !text.contains('.') || decimal::parse(text).is_none()
-        } else {
-            text.contains(|letter| !(' '..='~').contains(&letter))
+            return DumpedDecimal::of(text);
         }
+        let is_printable = text.chars().all(|letter| (' '..='~').contains(&letter));
+        Some(if is_printable { DumpedDecimal::Digits } else { DumpedDecimal::Bytes })
     }
 
     /// Converts a scalar. A number, a truth value or a time can be a string, as in a CSV file.
@@ -174,15 +174,9 @@ impl Encoder<'_> {
             S::Long => Value::Long(text.parse().ok()?),
             S::Float | S::Double => Value::Double(text.parse().ok()?),
             S::Bytes if self.has_byte_texts && string.is_some() => Value::Bytes(bytes()?),
-            // These three characters are as likely bytes as digits.
             S::Decimal(_)
-                if self.has_byte_texts
-                    && string.is_some()
-                    && matches!(text.as_bytes(), [b'0'..=b'9', b'.', b'0'..=b'9']) =>
+                if string.is_some() && self.decimal_form(text)? == DumpedDecimal::Bytes =>
             {
-                return None;
-            }
-            S::Decimal(_) if string.is_some() && self.is_decimal_in_bytes(text) => {
                 Value::Bytes(bytes()?)
             }
             S::Decimal(decimal) => Value::Bytes(unscaled(text, decimal.scale)?),

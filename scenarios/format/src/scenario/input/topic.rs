@@ -34,6 +34,11 @@ impl TopicPlace<'_> {
         self.name.unwrap_or("input")
     }
 
+    /// Returns the parts of the path of the topic's table.
+    pub fn path_parts(&self) -> Vec<&str> {
+        self.name.map_or(vec!["input"], |name| vec!["topics", name])
+    }
+
     /// Returns the path of one of the topic's keys, such as `topics.prices.medium`.
     pub fn path(&self, key: &str) -> String {
         self.name.map_or(format!("input.{key}"), |name| format!("topics.{name}.{key}"))

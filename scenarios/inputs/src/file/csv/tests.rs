@@ -2,7 +2,7 @@
 
 use stormglass_api::component::csv::RecordLayout;
 
-use super::CsvParser;
+use super::{CsvFile, CsvParser};
 use crate::file::fields::RecordFields;
 use crate::file::{FileRecords, InputFile};
 
@@ -13,7 +13,15 @@ fn read(text: &str, layout: Option<&RecordLayout>) -> String {
 
 fn read_named(text: &str, layout: Option<&RecordLayout>, named: RecordFields<'_>) -> String {
     let layout = layout.cloned();
-    let parser = CsvParser { name: "in.csv", layout, delimiter: b',', named, columns: None };
+    let parser = CsvParser {
+        name: "in.csv",
+        layout,
+        delimiter: b',',
+        named,
+        is_lenient: false,
+        is_by_position: false,
+        columns: None,
+    };
     let reader = InputFile::from_text(text.to_string()).reader;
     match FileRecords::new("in.csv", reader, parser, usize::MAX).collect::<Result<Vec<_>, _>>() {
         Ok(batches) => {
@@ -51,10 +59,16 @@ fn columns_are_found_by_name() {
         // Other delimiters.
         ("k;s\n1;a,b\n2;\"c;\"\n", "1,\"a,b\"|2,\"c;\""),
         ("s\tx, y\tk\n5\", a\t\t1\n", "1,\"5\"\", a\""),
+        // The notices of Excel and PowerShell.
+        ("sep=|\nk|s\n1,5|a\n", "\"1,5\",a"),
+        ("#TYPE Selected.System.Object\n\"k\",\"s\"\n\"1\",\"a\"\n", "\"1\",\"a\""),
+        // A row of nulls.
+        ("k,s\n,\n1,a\n", ",|1,a"),
         // No names.
         ("record\n1,a\n", "1,a"),
         // Errors.
         ("k\n1\n", "1:2: there is no column `s`"),
+        ("k,s\n1,a\n,\n,\n\n", "4:1: the last row has no values"),
         ("text,k\na,1\n", "1:7: there is no column `s`"),
         ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
         ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
@@ -145,5 +159,23 @@ proptest::proptest! {
         for layout in [None, Some(&RecordLayout::Columns(names(&["k", "s"])))] {
             assert_eq!(read(&text, layout), read_named(&text, layout, named));
         }
+    }
+}
+
+#[test]
+fn a_header_of_only_text_must_differ_from_its_rows() {
+    for (file, suspect) in [
+        ("user,action\nalice,login\nbob,logout\n", None),
+        ("address1,sha256\n12 Main St,7f\n", None),
+        ("record\nrecord\n", None),
+        ("word,count\nthe,5\nword,2\n", None),
+        ("alice,login\nbob,logout\ncarol,login\n", Some("login")),
+        ("user-1,login\nuser-22,logout\n", Some("user-1")),
+        ("ann@shop.example\nbob@post.example\n", Some("ann@shop.example")),
+        ("a,2026-01-31T10:00:00Z\nb,2026-01-31T10:00:01Z\n", Some("2026-01-31T10:00:00Z")),
+    ] {
+        let problem = CsvFile::new("in.csv", file).unwrap().check_unlike_rows().err();
+        let found = problem.as_ref().map(|problem| problem.message.split('`').nth(1).unwrap());
+        assert_eq!(found, suspect, "{file}");
     }
 }

@@ -14,6 +14,9 @@ use super::reader::SampleReader;
 use crate::file::csv::{CsvFile, CsvParser};
 use crate::file::{Batch, Chunk, RecordParser};
 
+/// The words that databases and data frames write for a null.
+const NULL_WORDS: [&str; 3] = ["\\N", "NULL", "null"];
+
 /// The name of a column, and its type if it is a physical column of a table.
 type Column = (String, Option<SqlType>);
 
@@ -27,7 +30,7 @@ pub(super) struct SampleCsvParser<'a> {
 
 impl<'a> SampleCsvParser<'a> {
     pub(super) fn new(reader: SampleReader<'a>) -> Result<Self, Diagnostic> {
-        let SampleReader { sample, readers, named, .. } = reader;
+        let SampleReader { sample, readers, named, is_lenient, is_by_position, .. } = reader;
         let mut layouts = readers.iter().filter_map(|spout| spout.record_layout());
         let mut layout = layouts.next();
         if layouts.any(|other| Some(other) != layout) {
@@ -41,7 +44,15 @@ impl<'a> SampleCsvParser<'a> {
             layout = Some(RecordLayout::UncheckedColumns(names.collect()));
         }
         let delimiter = csv_delimiter(sample.table);
-        let csv = CsvParser { name: sample.name, layout, delimiter, named, columns: None };
+        let csv = CsvParser {
+            name: sample.name,
+            layout,
+            delimiter,
+            named,
+            is_lenient,
+            is_by_position,
+            columns: None,
+        };
         let writer = JsonWriter::new(sample.table, "value");
         Ok(SampleCsvParser { csv, reader, writer, json_columns: None })
     }
@@ -66,16 +77,21 @@ impl<'a> SampleCsvParser<'a> {
     /// Converts a row to an object of strings, which the format converts to the columns' types.
     fn convert(&self, columns: &[Column], row: &mut Record) -> Result<(), String> {
         let mut fields: BTreeMap<_, Option<Cow<'_, str>>> = BTreeMap::new();
-        for ((name, ty), mut cell) in columns.iter().zip(CsvFields::new(&row.text)) {
-            if cell.as_deref() == Some("\\N") {
-                return Err(format!(
-                    "`{name}` is `\\N`, which may mean null: export null as nothing"
-                ));
-            }
-            if let (Some(ty), Some(text)) = (ty, &mut cell) {
-                self.writer
-                    .respell(text, *ty)
-                    .ok_or_else(|| format!("`{name}` is {ty}, not `{text}`"))?;
+        let mut cells = CsvFields::new(&row.text);
+        for (name, ty) in columns {
+            let is_quoted = cells.rest().starts_with('"');
+            let Some(mut cell) = cells.next() else { break };
+            if let Some(text) = &mut cell {
+                let may_be_null = !is_quoted && NULL_WORDS.contains(&&**text);
+                let fits = ty.is_none_or(|ty| self.writer.respell(text, ty).is_some());
+                if may_be_null && !self.reader.is_lenient {
+                    return Err(format!(
+                        "`{name}` is `{text}`, which may be a null or a text; a text needs quotes"
+                    ));
+                }
+                if let Some(ty) = ty.filter(|_| !fits && !self.reader.is_lenient) {
+                    return Err(format!("`{name}` is {ty}, not `{text}`"));
+                }
             }
             fields.insert(name, cell);
         }
@@ -101,10 +117,16 @@ impl RecordParser for SampleCsvParser<'_> {
                 return Ok(chunk.text.len());
             }
             let file = CsvFile::new(self.csv.name, chunk.text)?;
-            if self.csv.layout.is_none() && self.reader.may_be_empty {
-                self.csv.follow_header(&file)?;
-            }
             self.json_columns = self.json_columns(file.header().values());
+            if self.csv.layout.is_none() && self.reader.may_be_empty && !self.reader.is_by_position
+            {
+                self.csv.follow_header(&file)?;
+                // A key column or a schema fails without the header's names.
+                let uses_names = self.reader.is_for_avro || !self.reader.named.names().is_empty();
+                if !uses_names && !self.reader.is_lenient {
+                    file.check_unlike_rows()?;
+                }
+            }
             if let Some(columns) = &self.json_columns {
                 let names = columns.iter().map(|(name, _)| name.clone());
                 self.csv.layout = Some(RecordLayout::Columns(names.collect()));
@@ -122,6 +144,9 @@ impl RecordParser for SampleCsvParser<'_> {
             };
             if let Some(columns) = &self.json_columns {
                 self.convert(columns, row).map_err(error)?;
+            }
+            if self.reader.is_lenient {
+                continue;
             }
             // Scanning is the fast way to accept a row. Only the check can say what is wrong.
             values.clear();

@@ -133,6 +133,31 @@ impl DumpFormat {
     }
 }
 
+/// Refuses a line of a file of values that may come from a dump with more than values.
+pub(super) fn check_is_value(line: &str, table: Option<&TableDescription>) -> Result<(), String> {
+    if line.starts_with('{') {
+        return Ok(());
+    }
+    if let Some((label, rest)) = labelled(line.as_bytes())
+        && rest.starts_with(|first: char| first.is_ascii_digit())
+    {
+        return Err(format!(
+            "`{label}` begins a line of the console consumer, but no tabs separate its fields; \
+             consume the topic without `key.separator`"
+        ));
+    }
+    let Some((before, _)) = line.split_once('\t') else { return Ok(()) };
+    let delimiter = char::from(csv_delimiter(table));
+    let is_in_first_value = delimiter != '\t' && !before.contains([delimiter, '"']);
+    if is_in_first_value && declares(table, "value", "csv") {
+        return Err(format!(
+            "`{before:.40}` may be a key, or a part of the first value; consume the topic with \
+             `--property print.timestamp=true`, or put the value in quotes"
+        ));
+    }
+    Ok(())
+}
+
 /// Whether a line uses Avro's JSON encoding of unions: a scalar column has a value such as
 /// `{"string": "x"}`, or a change event's row is nested under its type name.
 fn has_union(line: &[u8], table: Option<&TableDescription>) -> bool {
@@ -218,6 +243,21 @@ fn console_headers(field: &[u8]) -> Option<Vec<(String, Vec<u8>)>> {
     Some(headers)
 }
 
+/// Whether a name is that of a credential, or of a header that frameworks and tracers add.
+fn is_header_name(name: &str) -> bool {
+    const NAMES: [&str; 8] = [
+        "__TypeId__",
+        "content-type",
+        "contentType",
+        "correlation-id",
+        "correlationId",
+        "traceparent",
+        "tracestate",
+        "uber-trace-id",
+    ];
+    is_secret_name(name) || NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
 impl ConsoleLayout {
     /// Infers the layout of one of the first `lines`. A line has these tab-separated fields:
     /// labelled ones, headers, key and value. Returns `None` if it does not look like a dump.
@@ -226,12 +266,13 @@ impl ConsoleLayout {
         let fields = Vec::from_iter(line.split(is_tab));
         let has_tabs = csv_delimiter(table) == b'\t';
         let columns = || table.into_iter().flat_map(|table| &table.columns);
-        let physical = columns().filter(|column| column.origin == ColumnOrigin::Physical);
+        let physical = columns().filter(|column| column.origin == ColumnOrigin::Physical).count();
         // A tab-separated CSV value takes one field per column.
-        let value_fields = if has_tabs { physical.count().max(1) } else { 1 };
+        let value_fields = if has_tabs { physical.max(1) } else { 1 };
         let (before, value) = fields.split_at(fields.len().checked_sub(value_fields)?);
         let labels = before.iter().take_while(|field| labelled(field).is_some()).count();
-        // Without a label, a tab is a separator only before JSON, and not within it.
+        let reads_key = table.is_some_and(|table| table.key_format.is_some());
+        // Without a label, a tab is a separator only before a whole value, and not within it.
         let is_json = |table: &TableDescription| {
             table.format.as_ref().is_some_and(|format| format.name.ends_with("json"))
         };
@@ -240,20 +281,24 @@ impl ConsoleLayout {
             && (value[0].starts_with(b"{") || value[0].trim_ascii() == b"null")
             && before.first().is_some_and(|field| is_record(field) && !field.starts_with(b"["))
             && serde_json::from_slice::<IgnoredAny>(line).is_err();
-        if labels == 0 && !is_before_json {
+        let is_before_text = !sample.is_csv
+            && reads_key
+            && !table.is_none_or(is_json)
+            && !before.is_empty()
+            && !line.starts_with(b"{");
+        if labels == 0 && !is_before_json && !is_before_text {
             return None;
         }
         // A single field such as `user:7` can be the headers or the key.
         let unlabelled = || lines.iter().filter_map(|line| line.split(is_tab).nth(labels));
-        let reads_key = table.is_some_and(|table| table.key_format.is_some());
         let reads_headers = columns().any(|column| {
             matches!(&column.origin, ColumnOrigin::Metadata { key, .. } if key == "headers")
         });
-        // Several pairs, or a credential, are headers, unless the table can only want a key.
+        // Several pairs, or a usual name, are headers, unless the table can only want a key.
         let is_no_key = |field: &[u8]| {
             let headers = console_headers(field).unwrap_or_default();
-            let has_secret = headers.iter().any(|(name, _)| is_secret_name(name));
-            (headers.len() > 1 || has_secret) && (reads_headers || !reads_key)
+            let has_usual_name = headers.iter().any(|(name, _)| is_header_name(name));
+            (headers.len() > 1 || has_usual_name) && (reads_headers || !reads_key)
         };
         let unlabelled_count = before.len() - labels;
         let has_headers = unlabelled_count > 0

@@ -14,7 +14,7 @@ use stormglass_sql_plan::{
     timestamp_text,
 };
 
-use crate::decoding::SampleValue;
+use crate::decoding::{DumpedDecimal, SampleValue};
 use crate::file::jsonl::text_of;
 use crate::rows::quoted;
 
@@ -32,6 +32,8 @@ pub(super) struct JsonWriter<'a> {
     pub(super) reads_avro_json: bool,
     /// Whether bytes are written as in Avro's JSON encoding, instead of Base64.
     pub(super) writes_avro_bytes: bool,
+    /// Whether a decimal that may be bytes or digits is taken as bytes, instead of refused.
+    pub(super) is_lenient: bool,
 }
 
 /// Parses JSON, keeping all digits of its numbers. `depth` is the current nesting level.
@@ -128,6 +130,7 @@ impl<'a> JsonWriter<'a> {
             has_iso_times: standard == Some("ISO-8601"),
             reads_avro_json: false,
             writes_avro_bytes: false,
+            is_lenient: false,
         }
     }
 
@@ -281,6 +284,10 @@ impl<'a> JsonWriter<'a> {
         }
     }
 
+    fn decimal_form(&self, text: &str) -> Option<DumpedDecimal> {
+        DumpedDecimal::of(text).or(self.is_lenient.then_some(DumpedDecimal::Bytes))
+    }
+
     /// Writes a scalar as the JSON of type `ty`. Returns `None` if the value does not fit the type.
     fn scalar(&self, value: &SampleValue, ty: SqlType) -> Option<String> {
         use SampleValue as V;
@@ -304,10 +311,8 @@ impl<'a> JsonWriter<'a> {
             (V::Bytes(bytes), SqlType::Decimal(_, scale)) => {
                 return decimal_text(bytes, scale.into());
             }
-            // Some consumers print a decimal with its digits, although Avro's JSON has its bytes.
-            (V::Text(text), SqlType::Decimal(_, scale @ 1..))
-                if text.len() > 3
-                    && decimal::parse(text).is_some_and(|(_, text_scale)| text_scale == scale) =>
+            (V::Text(text), SqlType::Decimal(..))
+                if self.reads_avro_json && self.decimal_form(text)? == DumpedDecimal::Digits =>
             {
                 text.clone()
             }

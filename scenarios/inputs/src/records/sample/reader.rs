@@ -8,7 +8,7 @@ use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{TableCodec, TableConnector, TableDescription};
 
 use super::csv::SampleCsvParser;
-use super::dump::DumpFormat;
+use super::dump::{self, DumpFormat};
 use super::json::{JsonWriter, from_json};
 use super::options::{declares, option};
 use super::{COLUMNS_HELP, Sample, SampleFormat};
@@ -33,6 +33,12 @@ pub(crate) struct SampleReader<'a> {
     pub(crate) may_be_empty: bool,
     /// Whether the values will be encoded with an Avro schema.
     pub(crate) is_for_avro: bool,
+    /// Whether rows and lines that would be refused reach the job.
+    pub(crate) is_lenient: bool,
+    /// Whether the columns that a CSV header lacks are matched by position.
+    pub(crate) is_by_position: bool,
+    /// Whether the records of a dump keep their headers even if the script does not read them.
+    pub(crate) keeps_unread_headers: bool,
 }
 
 /// Converts the keys or the values in a dump to the JSON that replaces their format.
@@ -43,10 +49,12 @@ struct Transcoder<'a> {
 }
 
 impl<'a> Transcoder<'a> {
-    fn new(sample: Sample<'a>, decoders: Decoders, side: &str) -> Self {
+    fn new(reader: SampleReader<'a>, decoders: Decoders, side: &str) -> Self {
+        let sample = reader.sample;
         let is_avro = declares(sample.table, side, "avro");
         let mut writer = JsonWriter::new(sample.table, side);
         writer.reads_avro_json = is_avro;
+        writer.is_lenient = reader.is_lenient;
         let is_protobuf = declares(sample.table, side, "protobuf");
         let protobuf = is_protobuf.then(|| sample.message_decoder(decoders, side));
         Transcoder { writer, is_avro, protobuf }
@@ -121,6 +129,9 @@ impl<'a> SampleReader<'a> {
             partitions: u16::MAX,
             may_be_empty: true,
             is_for_avro: false,
+            is_lenient: false,
+            is_by_position: false,
+            keeps_unread_headers: false,
         }
     }
 
@@ -141,13 +152,18 @@ impl<'a> SampleReader<'a> {
                 Box::new(FileRecords::new(name, file.reader, SampleCsvParser::new(self)?, limit))
             }
             SampleFormat::Lines(format) => {
-                let convert = move |line| self.checked((self.read_line)(line)?);
-                let keeps_invalid = option(self.sample.table, "value", "json.ignore-parse-errors")
+                let convert = move |line: Record| {
+                    if !self.is_lenient {
+                        dump::check_is_value(&line.text, self.sample.table)?;
+                    }
+                    self.checked((self.read_line)(line)?)
+                };
+                let ignores_errors = option(self.sample.table, "value", "json.ignore-parse-errors")
                     .is_some_and(|value| value.eq_ignore_ascii_case("true"));
                 let parser = JsonlParser {
                     name,
                     format,
-                    keeps_invalid,
+                    keeps_invalid: ignores_errors || self.is_lenient,
                     named: self.named,
                     convert,
                     seen: None,
@@ -208,12 +224,13 @@ impl<'a> SampleReader<'a> {
         file: InputFile,
     ) -> impl Iterator<Item = Result<Batch, Diagnostic>> + 'a {
         let sample = self.sample;
-        let transcoders = ["key", "value"].map(|side| Transcoder::new(sample, file.decoders, side));
+        let transcoders = ["key", "value"].map(|side| Transcoder::new(self, file.decoders, side));
         let (mut lines, mut number, mut first_topic) = (ByteLines::new(file.reader), 0, None);
         let mut offsets = Offsets::default();
         let mut is_first = true;
         // A case leaves out the headers that its job cannot read, and must give the same run.
-        let keeps_headers = self.topic.is_none_or(|topic| topic.script.reads_headers(topic.table));
+        let keeps_headers = self.keeps_unread_headers
+            || self.topic.is_none_or(|topic| topic.script.reads_headers(topic.table));
         let has_one_topic = sample.table.is_none_or(|table| {
             table.option("topic-pattern").is_none() && !table.place.contains(';')
         });

@@ -11,7 +11,7 @@ const SAMPLES: &[Limit] = &[Limit {
     value: MAX_SAMPLE_BYTES as u64,
     unit: "bytes",
     beyond: Beyond::Refused,
-    description: "A sample in a binary format.",
+    description: "A sample in a binary format, and a line or a JSON value of any other.",
 }];
 
 /// The headings of the page, each with the declarations below it.
