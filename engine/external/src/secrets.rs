@@ -14,6 +14,8 @@ const SUFFIX: &str = "__";
 /// Minimum length at which text that equals a secret is certainly a copy of it. A short secret such
 /// as `root` may also be an ordinary word.
 const DISTINCT_LENGTH: usize = 12;
+/// Minimum length of a secret in the environment. A shorter value is more likely a switch.
+const MIN_INHERITED_LENGTH: usize = 8;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct SecretValue {
@@ -89,8 +91,21 @@ impl Secrets {
     }
 
     /// Adds the secrets that programs inherit from the environment. They are redacted only in logs
-    /// and errors.
-    pub fn inherit(&mut self, environment: &Secrets) {
+    /// and errors. `hide` stores the secrets in one variable; it is called once in a process.
+    #[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it affects only logs")]
+    pub fn inherit(&mut self, hide: fn(&str, &str, &mut Secrets) -> String) {
+        static ENVIRONMENT: std::sync::OnceLock<Secrets> = std::sync::OnceLock::new();
+        let environment = ENVIRONMENT.get_or_init(|| {
+            let mut found = Secrets::default();
+            for (name, value) in std::env::vars_os() {
+                let Some((name, value)) = name.to_str().zip(value.to_str()) else { continue };
+                // `PWD` is a folder, and a variable of credentials often names a file.
+                if value.len() >= MIN_INHERITED_LENGTH && !std::path::Path::new(value).exists() {
+                    hide(name, value, &mut found);
+                }
+            }
+            found
+        });
         for (name, value) in &environment.0 {
             let mut name = name.clone();
             if self.0.get(&name).is_some_and(|own| own.text != value.text) {

@@ -38,23 +38,8 @@ pub fn hide_variable(name: &str, value: &str, secrets: &mut Secrets) -> String {
 
 /// Returns a job's `secrets` together with those in the environment, which its programs inherit and
 /// may print.
-#[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "only logs depend on it")]
 pub fn with_inherited(mut secrets: Secrets) -> Secrets {
-    use std::sync::LazyLock;
-    /// A shorter value is more likely a switch, and would be replaced in unrelated text.
-    const MIN_LENGTH: usize = 8;
-    static ENVIRONMENT: LazyLock<Secrets> = LazyLock::new(|| {
-        let mut found = Secrets::default();
-        for (name, value) in std::env::vars_os() {
-            let Some((name, value)) = name.to_str().zip(value.to_str()) else { continue };
-            // `PWD` is a folder, and a variable of credentials often names a file.
-            if value.len() >= MIN_LENGTH && !std::path::Path::new(value).exists() {
-                hide_variable(name, value, &mut found);
-            }
-        }
-        found
-    });
-    secrets.inherit(&ENVIRONMENT);
+    secrets.inherit(hide_variable);
     secrets
 }
 

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::de::DeserializeOwned;
 use stormglass_multilang::Secrets;
 use stormglass_multilang::process::{
-    ChildProcess, Framing, MAX_JVM_ANSWER, PipeError, temporary_folder,
+    ChildProcess, Framing, MAX_CALL_OUTPUT, MAX_JVM_ANSWER, PipeError, temporary_folder,
 };
 use stormglass_sim::time::Span;
 use tempfile::TempDir;
@@ -150,6 +150,7 @@ impl Jvm {
         let folder = TempDir::with_prefix_in("jvm-", temporary_folder()?)?;
         let mut command = flink.host.command();
         command.push(format!("--class-path={}", flink.host.class_path()));
+        command.push(format!("-Dstormglass.max-call-output={MAX_CALL_OUTPUT}"));
         command.push("stormglass.host.Main".into());
         command.push(timeout.as_millis().to_string());
         Ok(Jvm {
@@ -222,10 +223,10 @@ impl Jvm {
         let factor = if matches!(request, HostRequest::Load { .. }) { LOAD_FACTOR } else { 1 };
         let granted = self.timeout.0.saturating_mul(factor);
         self.process.begin_exchange(Span(granted.saturating_add(WATCHDOG_TIME.0)));
-        let answer = self.read_answer().map_err(|failure| HostFailure {
-            message: self.secrets.iter().fold(failure.message, |text, known| known.conceal(&text)),
-            ..failure
-        });
+        let mut answer = self.read_answer();
+        if let Err(failure) = &mut answer {
+            self.conceal(failure);
+        }
         self.has_failed |= is_fatal(&answer);
         if let Err(HostFailure { kind: HostFailureKind::Internal, .. }) = answer {
             HAS_BUG.store(true, Ordering::Relaxed);
@@ -233,6 +234,13 @@ impl Jvm {
         // The JVM's warnings matter only for the request in which it dies.
         self.process.take_errors();
         answer
+    }
+
+    /// Redacts the secrets in a failure. [`Jvm::ask`] cannot do that for those within an answer.
+    pub(crate) fn conceal(&self, failure: &mut HostFailure) {
+        for secrets in &self.secrets {
+            failure.message = secrets.conceal(&failure.message);
+        }
     }
 
     /// Reads the next JSON answer. Skips the lines that the JVM itself or a native library prints.

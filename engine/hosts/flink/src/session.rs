@@ -62,7 +62,10 @@ fn ask_tasks(
     calls: &[TaskCall],
 ) -> Result<Vec<Result<TaskAnswer, HostFailure>>, HostFailure> {
     let calls = &calls[..calls.len().min(BATCH)];
-    let answers: Vec<Result<_, HostFailure>> = jvm.ask(&HostRequest::Tasks { calls })?;
+    let mut answers: Vec<Result<_, HostFailure>> = jvm.ask(&HostRequest::Tasks { calls })?;
+    if let Some(Err(failure)) = answers.last_mut() {
+        jvm.conceal(failure);
+    }
     match answers.last() {
         Some(Err(failure)) if failure.kind != HostFailureKind::Exception => Err(failure.clone()),
         _ => Ok(answers),

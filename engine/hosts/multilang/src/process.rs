@@ -24,6 +24,8 @@ stormglass_sim::limits! {
     MAX_SUBPROCESS_ANSWER: usize = 8, "MB", JobError;
     /// The output of a jar while the virtual clock stands still.
     MAX_JVM_ANSWER: usize = 512, "MB", Inconclusive;
+    /// The output of a task of Flink for one record, watermark or timer.
+    MAX_CALL_OUTPUT: usize = 2_000_000, "records", Inconclusive;
     /// The heap of the JVM that runs a jar. `-Xmx` in `JAVA_TOOL_OPTIONS` replaces this limit.
     MAX_JVM_HEAP: usize = 2_048, "MiB", Inconclusive;
     /// One line that an application prints.

@@ -101,6 +101,22 @@ fn an_exception_of_main_shows_no_secret() {
 }
 
 #[test]
+#[ignore = "slow: JVMs"]
+fn an_exception_of_an_operator_shows_no_secret() {
+    let Some(project) = Project::new("quoted", &FLINK_2) else { return };
+    project.pack("job.jar", "inconclusive.QuotesSecrets");
+    let output = project.folder.shell(&format!(
+        "export API_TOKEN=c4n4ry-inherited XDG_CACHE_HOME='{}'
+         stormglass run job.jar --flink '{}' --fault none --junit a.xml -- password=c4n4ry",
+        env!("CARGO_TARGET_TMPDIR"),
+        project.flink
+    ));
+    assert_names(&output, 2, &["password=__SECRET_JAR_ARGUMENTS_1__", "__SECRET_API_TOKEN__"]);
+    let written = output.out + &output.err + &project.folder.read("a.xml");
+    assert!(!written.contains("c4n4ry"), "{written}");
+}
+
+#[test]
 fn counts_from_kafka_to_kafka_survive_a_crash() {
     for project in Project::on_both("kafka") {
         project.folder.shell("seq 0 299 > numbers.txt");

@@ -1,11 +1,14 @@
 //! Each limit in the guide has a test just beyond it, in 4 GB of address space. The tests read the
 //! values from the page, which is generated from the code.
 
+use super::old_files::installed;
 use crate::executable::{CliOutput, Folder};
 use crate::subprocesses::{self, RELIABLE, assert_says};
 
 const PAGE: &str = include_str!("../../../guide/reference/limits.md");
 const CAP: &str = "ulimit -c 0; ulimit -v 3900000";
+/// By default, a JVM alone reserves more than the cap.
+const SMALL_CLASS_SPACE: &str = "-XX:CompressedClassSpaceSize=128m";
 const MEMORY: &str = "reached its limit of 1.00 GB of memory";
 
 /// Returns the name and the value of each limit on the page.
@@ -270,6 +273,32 @@ fn medium_subprocesses_have_limits() {
     assert_says(&output, 64, &format!("at most {max} tasks"));
 }
 
+#[test]
+#[ignore = "slow: a JVM"]
+fn a_flink_operator_that_emits_too_much_is_inconclusive() {
+    let Some(flinks) = installed("STORMGLASS_TEST_FLINKS") else { return };
+    let folder = Folder::new("limits-flink");
+    let max = stated("call-output");
+    let source = format!(
+        "import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+         import org.apache.flink.util.Collector;
+         public class Main {{ public static void main(String[] words) throws Exception {{
+             var job = StreamExecutionEnvironment.getExecutionEnvironment().setParallelism(1);
+             job.fromSequence(1, 2).flatMap((Long n, Collector<Long> out) -> {{
+                 for (long copy = 0; copy <= {max}; copy++) out.collect(copy);
+             }}).returns(Long.class).print();
+             job.execute(); }} }}"
+    );
+    folder.write("Main.java", &source);
+    let output = folder.shell(&format!(
+        "PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH
+         javac -proc:none -cp '{flinks}/2.3/lib/*' -d c Main.java; jar cfe job.jar Main -C c .
+         export JAVA_TOOL_OPTIONS={SMALL_CLASS_SPACE} MALLOC_ARENA_MAX=2
+         {CAP}; stormglass run job.jar --flink '{flinks}/2.3' --fault none"
+    ));
+    assert_says(&output, 2, &format!("more than {max} records"));
+}
+
 #[cfg(feature = "kafka")]
 mod kafka_applications {
     use super::*;
@@ -282,10 +311,7 @@ mod kafka_applications {
 
     /// Returns `None` without the clients.
     fn project(test: &str) -> Option<Project> {
-        let Ok(clients) = std::env::var("STORMGLASS_TEST_KAFKA") else {
-            assert!(std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "see .ci/kafka");
-            return None;
-        };
+        let clients = installed("STORMGLASS_TEST_KAFKA")?;
         Some(Project { folder: Folder::new(test), clients })
     }
 
@@ -336,7 +362,7 @@ mod kafka_applications {
         assert_says(&flood(&project, &line, ""), 2, &format!("a line of more than {max} MB"));
     }
 
-    /// Runs a jar whose `main` has this body. By default, a JVM alone reserves more than the cap.
+    /// Runs a jar whose `main` has this body.
     fn run_jar(project: &Project, body: &str, jvm_options: &str) -> CliOutput {
         let main = "public static void main(String[] words) throws IOException";
         let source = format!("import java.io.*; public class Main {{ {main} {{ {body} }} }}");
@@ -346,8 +372,7 @@ mod kafka_applications {
         );
         let jar = format!("app.jar --class Main --class-path '{}/4.4.0'", project.clients);
         project.folder.shell(&format!(
-            "export JAVA_TOOL_OPTIONS='{jvm_options} -XX:CompressedClassSpaceSize=128m' \\
-               MALLOC_ARENA_MAX=2
+            "export JAVA_TOOL_OPTIONS='{jvm_options} {SMALL_CLASS_SPACE}' MALLOC_ARENA_MAX=2
              {CAP}; stormglass run {jar} --fault none"
         ))
     }

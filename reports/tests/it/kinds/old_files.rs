@@ -180,7 +180,7 @@ fn medium_the_answers_of_a_flink_cluster() {
 }
 
 /// Returns the folder that a variable names, or `None` if the test is to be skipped.
-fn installed(variable: &str) -> Option<String> {
+pub(super) fn installed(variable: &str) -> Option<String> {
     let folder = std::env::var(variable).ok();
     assert!(
         folder.is_some() || std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(),

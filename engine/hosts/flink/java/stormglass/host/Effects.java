@@ -3,11 +3,15 @@ package stormglass.host;
 import org.apache.flink.api.common.typeutils.TypeSerializer;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import stormglass.connectors.JobSink;
+import stormglass.sandbox.Failure;
 import stormglass.sandbox.Fields;
+import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
 /** Collects the output of a task during one call, as the protocol's TaskAnswer. Deferred output is held back for the answer to the next call. In a traced session, the answer also lists what each operator did. */
 final class Effects {
+    private static final int MAX_OUTPUT = Integer.getInteger("stormglass.max-call-output");
+
     final boolean isTraced;
     /** Number of tickets (see {@link Outlet}) that this call has sent. */
     int tickets;
@@ -25,7 +29,12 @@ final class Effects {
 
     /** Appends an element or a row to a list of the answer. */
     ObjectNode add(String list) {
-        return target().withArray(list).addObject();
+        var items = target().withArray(list);
+        if (items.size() >= MAX_OUTPUT) {
+            String message = "one call has emitted more than %d records; it may be an endless loop";
+            throw Sandbox.fail(Failure.Kind.LOST, message.formatted(MAX_OUTPUT));
+        }
+        return items.addObject();
     }
 
     /** Appends an item to a list of the trace. */
