@@ -178,8 +178,10 @@ impl Obligations {
         if name != invariant {
             return self.is_exercised(&name);
         }
+        // The other invariants are about what faults do to a job.
+        let can_show = has_faults || ["hazard", "no-panic"].contains(&invariant);
         // Some kinds of job list an invariant only when it is violated.
-        has_faults && (self.is_exercised(invariant) || !self.has(invariant))
+        can_show && (self.is_exercised(invariant) || !self.has(invariant))
     }
 
     /// Returns the obligations that were not exercised: by any of a number of `runs`, or for `None`
