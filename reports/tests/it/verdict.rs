@@ -169,9 +169,11 @@ subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * 1024)";
     folder.write("peak.py", script);
     let peak = |records: u64| {
+        // With huge pages, the peak includes some megabytes that were never used.
         let output = folder.shell(&format!(
-            "python3 peak.py '{}' run page-views -q --set 'fault=[]' --set input.rate=5k/s \
-             --set topology.settings.window=1s --set input.words.count={records}",
+            "MIMALLOC_ALLOW_THP=0 python3 peak.py '{}' run page-views -q --set 'fault=[]' \
+             --set input.rate=5k/s --set topology.settings.window=1s \
+             --set input.words.count={records}",
             crate::executable::EXECUTABLE
         ));
         output.out.trim().parse::<u64>().unwrap_or_else(|_| panic!("{}", output.err))

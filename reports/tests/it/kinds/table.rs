@@ -104,10 +104,11 @@ impl Row<'_> {
 
     fn check_run(&self) {
         let (job, fault) = (self.job, format!("--fault '{}'", self.fault));
-        let accept = format!("sg run --fault none --snapshot kept --accept --rows rows.out {job}");
-        self.cell("--fault", 0, &accept);
+        let accept = "sg run --fault none --snapshot kept --accept --rows rows.out";
+        self.cell("--fault", 0, &format!("{accept} {job}"));
         // The guard knows what each kind of job has written.
-        assert!(self.shell(&format!("{accept} --dry-run")).2.contains("no effect on a dry run"));
+        let (_, _, refusal) = self.shell(&format!("{accept} --dry-run {job}"));
+        assert!(refusal.contains("no effect on a dry run"));
         let allowed = format!("--allow {} --snapshot kept --fault none", self.allow);
         self.cell("--allow", 0, &format!("sg run {allowed} {job}"));
         let plan = self.cell("--dry-run", 0, &format!("sg run --dry-run {fault} {job}")).unwrap();

@@ -82,7 +82,11 @@ fn a_failure_of_a_fault_free_generated_job_is_overload_only_if_its_work_ends() {
 #[test]
 #[ignore = "slow: jobs that do not finish"]
 fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
-    assert_stuck("held-by-alignment", "--seed 296", "aligns watermarks");
+    let folder = Folder::new("held-by-alignment");
+    let case = include_str!("../../../../tests/cases/progress/held-by-alignment.case.json");
+    folder.write("job.case.json", case);
+    let report = flat(&folder.shell("stormglass replay job.case.json --recorded").out);
+    assert!(report.starts_with("failed") && report.contains("aligns watermarks"), "{report}");
     assert_stuck("held-without-checkpoints", "--seed 9761766", "aligns watermarks");
     assert_stuck("standby-of-an-aligned-source", "--seed 3002997", "aligns watermarks");
 }

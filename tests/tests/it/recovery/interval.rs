@@ -62,7 +62,7 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
     runs.iter().map(|outcome| outcome.time.useful_ppm() as f64 / 1e6).collect()
 }
 
-/// Runs about 250 failures at each of five intervals. Against the formula, the randomness of the
+/// Runs about 290 failures at each of five intervals. Against the formula, the randomness of the
 /// failures dominates, so four standard errors are allowed. Against the formula's model for the
 /// same failures, only a failure's position within a record is random, so 0.003 is allowed. The
 /// parabola through the middle points must peak within 15% of the exact optimum.
@@ -72,7 +72,7 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
 #[test]
 #[ignore = "slow: many seeds"]
 fn useful_work_follows_the_exact_formula() {
-    let base = catalog::load("interval", &[records(62)]).unwrap();
+    let base = catalog::load("interval", &[records(72)]).unwrap();
     assert_eq!(FormulaParameters::of(&base), Some(ASSUMPTIONS));
     let keys = "checkpoint.interval+checkpoint.adaptive.min+checkpoint.adaptive.max";
     let axes = vec![GridAxis::parse(&format!("{keys}=2.23s..20s:log5")).unwrap()];
@@ -120,7 +120,8 @@ fn share_near_optimum(intervals: &[f64]) -> f64 {
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_adaptive_interval_finds_the_optimum() {
-    let runs = runs(None, 40, 20);
+    // With a mean of 48, fewer than one seed in 200 lacks a 31st failure.
+    let runs = runs(None, 48, 20);
     let intervals: Vec<f64> = runs.iter().filter_map(interval_after_30_failures).collect();
     assert!(intervals.len() >= 18, "{} seeds had 31 failures", intervals.len());
     assert!(

@@ -181,9 +181,11 @@ fn printed_recovery_times(
     // The first cell is the job itself. `sweep` refuses a key that has no effect on it.
     let scenario = setup(job, settings).unwrap().scenario;
     let (key, own) = if scenario.recovery.takes_checkpoints() {
-        ("checkpoint.interval", Span::secs(interval))
+        ("checkpoint.interval".into(), Span::secs(interval))
+    } else if let Some((service, group)) = scenario.stream_groups().next() {
+        (format!("services.{service}.group.session-timeout"), group.session_timeout)
     } else {
-        ("cluster.heartbeat-timeout", scenario.cluster.heartbeat_timeout)
+        ("cluster.heartbeat-timeout".into(), scenario.cluster.heartbeat_timeout)
     };
     let vary = [format!("--vary={key}={own},{}", own - Span::millis(1)), seeds, out];
     let sweep = command_json("sweep", &file, settings, &vary);
