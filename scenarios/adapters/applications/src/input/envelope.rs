@@ -1,7 +1,7 @@
 //! Envelopes: JSON lines that describe a whole record, and not just its value.
 //!
 //! An envelope has `value`, and no keys besides `key`, `timestamp`, `partition` and `headers`. A
-//! user's own events can look like that, so a file that leaves a doubt is refused.
+//! user's own events can look like that, so an ambiguous file is refused.
 
 use serde_json::{Map, Value};
 use stormglass_inputs::file::LineFormat;
