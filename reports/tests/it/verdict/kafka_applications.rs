@@ -419,6 +419,25 @@ fn bugs_in_python_are_found_and_named() {
 }
 
 #[test]
+#[ignore = "slow: JVMs"]
+fn a_new_streams_project_has_the_snapshots_of_its_run() {
+    let Some(project) = Project::new("kafka-new", 0) else { return };
+    let clients = format!("{}/4.4.0", project.clients);
+    project.folder.shell(&format!(
+        "stormglass new shop --kafka-streams; PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH
+         javac -proc:none -cp '{clients}/*' -d classes shop/src/main/java/example/*.java
+         jar cfe shop.jar example.OrderTotals -C classes ."
+    ));
+    let job = format!("shop.jar --class-path '{clients}' --input orders=shop/orders.jsonl");
+    assert_says(&project.stormglass(&format!("run {job} --snapshot kept --accept")), 0, "passed");
+    for name in ["rows.txt", "history.txt"] {
+        let path = std::path::Path::new("templates/kafka-streams/src/test/snapshots").join(name);
+        let kept = project.folder.read(&format!("kept/{name}"));
+        crate::stored::check("snapshots", &path, &kept).unwrap();
+    }
+}
+
+#[test]
 #[ignore = "slow: real time"]
 fn an_application_gets_each_of_the_headers_with_one_name() {
     let Some(project) = Project::new("kafka-headers", 0) else { return };
