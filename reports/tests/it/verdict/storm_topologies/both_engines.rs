@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use stormglass::prelude::untyped::*;
+use stormglass_applications::job::{DEFAULT_BROKERS, Services};
 use stormglass_applications::outcome::ApplicationEvent;
 use stormglass_applications::plan::parse_fault;
 use stormglass_applications::storm::trace::StormEvent;
@@ -60,7 +61,8 @@ fn prepare_storm(project: &Project, way: &str) -> Testbed {
     let mut jars = BTreeSet::from_iter(jars.map(|jar| jar.unwrap().path()));
     jars.insert(project.folder.path("app.jar").into());
     let job = json!({
-        "name": way, "instances": 2, "partitions": 1,
+        "name": way, "instances": 2, "partitions": 1, "brokers": DEFAULT_BROKERS,
+        "has-aborted-input": false, "services": Services::default(),
         "platform": { "storm": { "tuples": 200 } },
         "variables": {}, "shapes": {}, "ignored": [],
         "inputs": [{ "topic": "in", "file": "in", "lines": records() }],
