@@ -62,7 +62,7 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
     runs.iter().map(|outcome| outcome.time.useful_ppm() as f64 / 1e6).collect()
 }
 
-/// Runs about 290 failures at each of five intervals. Against the formula, the randomness of the
+/// Runs about 500 failures at each of five intervals. Against the formula, the randomness of the
 /// failures dominates, so four standard errors are allowed. Against the formula's model for the
 /// same failures, only a failure's position within a record is random, so 0.003 is allowed. The
 /// parabola through the middle points must peak within 15% of the exact optimum.
@@ -72,11 +72,11 @@ fn useful(runs: &[RunOutcome]) -> Vec<f64> {
 #[test]
 #[ignore = "slow: many seeds"]
 fn useful_work_follows_the_exact_formula() {
-    let base = catalog::load("interval", &[records(72)]).unwrap();
+    let base = catalog::load("interval", &[records(62)]).unwrap();
     assert_eq!(FormulaParameters::of(&base), Some(ASSUMPTIONS));
     let keys = "checkpoint.interval+checkpoint.adaptive.min+checkpoint.adaptive.max";
     let axes = vec![GridAxis::parse(&format!("{keys}=2.23s..20s:log5")).unwrap()];
-    let sweep = Sweep::new(&base, Grid { axes }, 0..4).unwrap();
+    let sweep = Sweep::new(&base, Grid { axes }, 0..8).unwrap();
     let mut rows = Vec::new();
     let each = |run: SweepRun| {
         rows.push(run.row);
@@ -100,7 +100,7 @@ fn useful_work_follows_the_exact_formula() {
     let steps = (left - right) / (2.0 * (left - 2.0 * middle + right));
     let found = compared[2].interval + steps * (compared[3].interval - compared[1].interval) / 2.0;
     assert!((found / best() - 1.0).abs() < 0.15, "{found} s instead of {} s", best());
-    assert!(along.iter().all(|(_, point)| point.summary(Measure::UsefulWork).samples == 4));
+    assert!(along.iter().all(|(_, point)| point.summary(Measure::UsefulWork).samples == 8));
 }
 
 /// Returns the interval in force at the 31st failure, in seconds.
