@@ -52,10 +52,13 @@ pub(super) fn run(
         let mut options = Options { is_trusted: options.is_trusted || is_same, ..options.clone() };
         options.given.retain(|given| given.definition.is_global_set());
         let source = file.source.clone();
-        let PinnedResult { verdict, reason, signatures, .. } =
+        let PinnedResult { verdict, reason, signatures, untested, .. } =
             within(args.seed_timeout, &source, || {
                 regression::run_pinned(Ok(file), kinds, &options)
             });
+        if let Some(untested) = untested {
+            note!("note: {source}: {untested}");
+        }
         results.tally.pinned.insert(source, PinnedRun { verdict, reason, signatures });
     }
     if skipped > 0 {

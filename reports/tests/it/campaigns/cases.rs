@@ -118,8 +118,10 @@ fn the_whole_job_must_run_unless_its_sample_is_gone() {
          sed -i.old s/MAX/SUM/ total.sql; echo 'no JSON' >> pay.jsonl",
     );
     assert_says(&folder.shell(REPLAY), 2, "the whole job cannot run");
-    folder.shell("rm pay.jsonl");
-    assert_says(&folder.shell(REPLAY), 0, "only the case has run");
+    folder.shell("sed '$d' pay.jsonl > other.jsonl; rm pay.jsonl");
+    for line in [REPLAY, "stormglass campaign --input pay=other.jsonl --seeds 1"] {
+        assert_says(&folder.shell(line), 0, "only the case has run");
+    }
 }
 
 #[test]
