@@ -79,22 +79,22 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
         return None;
     }
     let available = outcome.time.length().as_secs_f64();
-    let (mut resumed, mut useful) = (0.0, 0.0);
-    let fault_times = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
-    // Between a restart and the next failure, only whole checkpoint periods count.
-    for at in fault_times.filter(|at| *at <= available) {
+    let faults = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
+    let stops = faults.filter(|at| *at <= available).chain([available]);
+    let mut resumed = 0.0;
+    let mut checkpointed = 0.0;
+    // Work counts as new when it is first done, even if the run ends before it is done again.
+    let mut furthest = 0.0;
+    for at in stops {
         if at >= resumed {
-            useful += libm::floor((at - resumed) / interval) * (interval - cost);
+            let periods = libm::floor((at - resumed) / interval);
+            let rest = at - resumed - periods * interval;
+            checkpointed += periods * (interval - cost);
+            furthest = libm::fmax(furthest, checkpointed + libm::fmin(rest, interval - cost));
             resumed = at + restart;
         }
     }
-    if available > resumed {
-        // No failure ends the last period, so its partial work counts.
-        let periods = libm::floor((available - resumed) / interval);
-        let rest = available - resumed - periods * interval;
-        useful += periods * (interval - cost) + libm::fmin(rest, interval - cost);
-    }
-    (available > 0.0).then(|| libm::round(useful / available * 1e6) as u64)
+    (available > 0.0).then(|| libm::round(furthest / available * 1e6) as u64)
 }
 
 /// Measured and predicted useful work at one checkpoint interval.
