@@ -141,6 +141,11 @@ fn medium_watching_planted_bugs_changes_no_run() {
 }
 
 #[test]
+fn an_old_reader_of_a_queue_stays_one_reader() {
+    run_saved("reader-outlives-two-rescalings", 0, None);
+}
+
+#[test]
 fn rows_with_another_outcome_are_not_required() {
     run_saved("stop-before-values", 0, None);
     run_saved("expected-rows-expire", 0, None);

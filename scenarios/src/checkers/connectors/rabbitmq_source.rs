@@ -14,9 +14,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stormglass_api::ids::{ComponentId, Partition, Root, TaskId};
+use stormglass_api::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, SourceKind};
+use stormglass_cluster::cluster::deployments::deployment_of;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_connectors::rabbitmq::model::settings::{QueueKind, QueueSettings};
@@ -43,6 +44,15 @@ pub(crate) struct InputQueueChecker {
     services: ServiceAddresses,
     log: InputLog,
     queues: SortedMap<QueueId, QueueState>,
+    /// The index of the current deployment.
+    deployment: usize,
+}
+
+/// A consumer of a queue. That of an earlier deployment has the task that succeeds its own.
+#[derive(Clone, Copy, Debug)]
+struct Reader {
+    task: TaskId,
+    generation: Generation,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,7 +61,7 @@ struct QueueState {
     /// Records that may be delivered, in the order of their arrival.
     waiting: BTreeSet<(Instant, Root)>,
     /// Delivered but unacknowledged records, with the task that holds each.
-    unacked: BTreeMap<Root, TaskId>,
+    unacked: BTreeMap<Root, Reader>,
     /// Records whose acknowledgement is not durable yet, so that a broker crash can undo it.
     settled: BTreeSet<Root>,
     /// Records whose acknowledgement is durable.
@@ -75,17 +85,17 @@ impl Checker for InputQueueChecker {
             }
         }
         let (dataflow, services) = (Arc::clone(&run.dataflow), run.services.clone());
-        InputQueueChecker { dataflow, services, log: run.log.clone(), queues }
+        InputQueueChecker { dataflow, services, log: run.log.clone(), queues, deployment: 0 }
     }
 
     fn succeed(&mut self, old: Self, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
+        self.deployment = old.deployment + 1;
         for ((spout, partition), mut queue) in old.queues {
             let Some(spout) = numbers.component(spout) else { continue };
-            queue
-                .unacked
-                .values_mut()
-                .for_each(|task| *task = numbers.task(*task).unwrap_or(*task));
+            for Reader { task, .. } in queue.unacked.values_mut() {
+                *task = numbers.task(*task).unwrap_or(*task);
+            }
             if let Some(current) = self.queues.get_mut(&(spout, partition)) {
                 *current = queue;
             }
@@ -94,8 +104,8 @@ impl Checker for InputQueueChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            Observation::Queue(QueueBrokerEvent::Delivered { task, root, returns, .. }) => {
-                self.on_delivered(task, root, returns, event);
+            Observation::Queue(QueueBrokerEvent::Delivered { task, generation, root, returns }) => {
+                self.on_delivered(Reader { task, generation }, root, returns, event);
             }
             Observation::Queue(QueueBrokerEvent::Returned { component, root }) => {
                 self.requeue(component, root);
@@ -168,11 +178,14 @@ impl InputQueueChecker {
     /// Checks the delivery of a record that has been requeued `returns` times.
     fn on_delivered(
         &mut self,
-        task: TaskId,
+        reader: Reader,
         root: Root,
         returns: u32,
         event: &mut CheckedEvent<'_>,
     ) {
+        let Reader { task, generation } = reader;
+        // After several changes of parallelism, one old task can have different successors.
+        let is_old = deployment_of(generation) < self.deployment;
         let component = self.dataflow.topology.component_of(task).id;
         let arrival_key = self.arrival_key(root);
         let broker = self.dataflow.service_subject(component);
@@ -189,14 +202,15 @@ impl InputQueueChecker {
             event.report(broker.clone(), finding, []);
         }
         queue.waiting.remove(&arrival_key);
-        let other = queue.unacked.values().find(|other| **other != task).copied();
-        if let Some(other) = other
+        let is_other =
+            |held: &&Reader| held.task != task && !(is_old && held.generation == generation);
+        if let Some(other) = queue.unacked.values().find(is_other).map(|held| held.task)
             && queue.settings.single_active_consumer
         {
             let finding =
                 ClusterFinding::TwoActiveReaders { task, other, root }.for_process(event.node);
             event.report(broker, finding, []);
         }
-        queue.unacked.insert(root, task);
+        queue.unacked.insert(root, reader);
     }
 }
