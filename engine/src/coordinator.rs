@@ -113,12 +113,6 @@ impl Coordinator {
             .filter(|_| job.stage == decide::Stage::Running)
     }
 
-    /// Whether this coordinator leads, and cannot reach a resource that waits for its fence.
-    pub fn awaits_resource(&self, node: NodeId) -> bool {
-        let mut links = self.leading.iter().flat_map(|leading| &leading.0.resources);
-        links.any(|link| link.node == node && link.is_awaited)
-    }
-
     /// Returns the number of checkpoints in progress, if this coordinator leads a running job.
     pub fn open_checkpoints(&self) -> Option<usize> {
         let (job, leader) = self.leading.as_deref()?;

@@ -157,6 +157,7 @@ impl Report<'_> {
                             | Finding::Submitted { .. }
                             | Finding::UpgradeHarmed { .. }
                             | Finding::NoCheckpoints { .. }
+                            | Finding::Harm { .. }
                     )
                 });
                 let harms = harms.map(|harm| self.names().finding(harm)).collect();
@@ -245,6 +246,8 @@ impl Report<'_> {
         lines.extend(
             self.outcome.warnings.iter().map(|warning| ("warning", names.warning(warning))),
         );
+        let excused = self.outcome.findings.excused.iter();
+        lines.extend(excused.map(|excused| ("excused", names.excused(excused))));
         lines
     }
 

@@ -10,6 +10,8 @@
 //! * `data_plane`: tasks, queries and messages between workers.
 //! * `connectors`: the external systems.
 //!
+//! A checker reports each violation. Only the table of [excuses](crate::excuses) can let it pass.
+//!
 //! To add a checker, implement `Checker` in a new file and add a line to the list below. A checker
 //! receives all observations except the frequent ones, which it declares in `READS`.
 //!
@@ -31,9 +33,10 @@ use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::Fault;
-use stormglass_sim::node::NodeId;
+use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
+use stormglass_verdict::evidence::Evidence;
 use stormglass_verdict::expectations::Expectations;
 
 use crate::checkers::checkpoints::{
@@ -53,15 +56,19 @@ use crate::checkers::data_plane::{
     clocks, late_tuples, nonces, queryable_state, skipped_records, stall,
 };
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
+use crate::excuses::EXCUSES;
+use crate::excuses::damage::DamagedService;
+use crate::excuses::stalls::{PermanentError, RecordsGone, StateDestroyed};
 use crate::outcome::DuplicateFacts;
 use crate::outcome::record_outcomes::{OutcomeRule, RecordOutcome};
-use crate::outcome::{ErrorFacts, InconclusiveReason, LateRecord, Why};
+use crate::outcome::{ErrorFacts, InconclusiveReason, LateRecord, Overload, RunFindings, Why};
 
 pub mod checker;
 pub(crate) mod checkpoints;
 pub(crate) mod connectors;
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;
+mod deadlines;
 pub mod delivery_guarantee;
 mod serving_leader;
 pub(crate) mod succession;
@@ -69,7 +76,7 @@ pub(crate) mod succession;
 pub(crate) mod tests;
 pub(crate) mod whole_input;
 
-use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
+use checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription, ServiceAddresses};
 use checkpoints::files::{DurableFilesChecker, FileDefect};
 use data_plane::audit::AuditCheck;
 use data_plane::late_tuples::LateReports;
@@ -237,14 +244,17 @@ pub(crate) struct Checkers {
     findings: Findings,
     /// Whether the next deployment's checkers verify the transactions that are still open.
     defers_commits: bool,
-    /// Unfinished work at the end of a run that could not make progress for a legitimate reason.
-    unfinished: Option<UnfinishedRun>,
-    /// Proof that the input kept the run from finishing, if any.
-    input_excuse: Option<InconclusiveReason>,
+    stores: Vec<NodeId>,
+    services: ServiceAddresses,
 }
 
 impl Checkers {
     pub(crate) fn new(run: &RunDescription) -> Self {
+        let mut findings = Findings::new(Arc::clone(&run.dataflow.topology), EXCUSES);
+        let network = &run.scenario.network;
+        if network.loss.0 > 0 || network.worker_bandwidth.is_some() {
+            findings.reported.evidence.add(permanent_failure::LossyNetwork);
+        }
         Checkers {
             dataflow: Arc::clone(&run.dataflow),
             common: Common::new(run),
@@ -256,10 +266,10 @@ impl Checkers {
             sometimes: BTreeMap::new(),
             has_open_deadline: false,
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
-            findings: Findings::new(Arc::clone(&run.dataflow.topology)),
+            findings,
             defers_commits: false,
-            unfinished: None,
-            input_excuse: None,
+            stores: run.stores.clone(),
+            services: run.services.clone(),
         }
     }
 
@@ -283,14 +293,16 @@ impl Checkers {
     /// Inherits what the previous deployment's checkers know about services and faults.
     pub(crate) fn succeed(&mut self, old: Checkers, start: &Succession) {
         self.sometimes = old.sometimes();
+        for damaged in old.findings.reported.evidence.all::<DamagedService>() {
+            self.evidence().add(damaged.clone());
+        }
         self.common.succeed(old.common, start);
         self.recovery.barriers_mut().succeed(old.recovery.barriers().clone(), start);
         (self.whole_input.exact, self.injected) = (None, old.injected);
         if !start.mixes_results {
             self.late = old.late;
         }
-        self.common.on_fault(&self.injected);
-        self.recovery.on_fault(&self.injected);
+        self.share_fault_effects();
     }
 
     /// Processes a report on a transaction of an earlier deployment, and returns the outputs that
@@ -477,6 +489,21 @@ impl Checkers {
 
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
         self.injected.add(action);
+        self.share_fault_effects();
+    }
+
+    /// Handles a fault that has destroyed durable data on a machine, or is armed to do so.
+    pub(crate) fn on_damaged_disk(&mut self, at: Instant, machine: MachineId) {
+        let uses_disk = |nodes: &[NodeId]| nodes.iter().any(|node| node.machine == machine);
+        for processes in self.services.0.iter().filter(|processes| uses_disk(processes)) {
+            let damaged = DamagedService { at, processes: processes.clone() };
+            self.findings.reported.evidence.add(damaged);
+        }
+        self.injected.is_store_damaged |= uses_disk(&self.stores);
+        self.share_fault_effects();
+    }
+
+    fn share_fault_effects(&mut self) {
         self.common.on_fault(&self.injected);
         self.recovery.on_fault(&self.injected);
     }
@@ -598,7 +625,12 @@ impl Checkers {
         self.common.poison_input.fatal_error().is_some()
     }
 
-    /// Returns the violations, in the order of discovery.
+    /// Returns the facts that excuses read, so that the simulator can add to them.
+    pub(crate) const fn evidence(&mut self) -> &mut Evidence {
+        &mut self.findings.reported.evidence
+    }
+
+    /// Returns the violations without an excuse, in the order of discovery.
     pub(crate) fn violations(&self) -> &[Violation] {
         self.findings.violations()
     }
@@ -639,7 +671,7 @@ impl Checkers {
         if let Some(loss) =
             record_outcomes.iter_mut().rfind(|loss| loss.rule == OutcomeRule::DestroyedCheckpoint)
         {
-            loss.proofs = self.common.data_loss.for_checkpoints();
+            loss.proofs = self.checkpoint_loss_proofs();
         }
         let committed = |partition| self.recovery.committed_offset(partition);
         record_outcomes.extend(
@@ -674,7 +706,11 @@ impl Checkers {
         if let LossProof::Outputs { log } = &proof {
             self.recovery.on_output_log_destroyed(log);
         }
-        self.common.data_loss.accept(proof);
+        self.evidence().add(proof);
+    }
+
+    fn checkpoint_loss_proofs(&self) -> Vec<LossProof> {
+        self.common.data_loss.for_checkpoints(&self.findings.reported.evidence)
     }
 
     /// Returns the records on which a spout or bolt returned an error.
@@ -682,36 +718,28 @@ impl Checkers {
         self.common.poison_input.errors()
     }
 
-    /// Handles a run that cannot finish, because faults destroyed the topic that it reads.
-    pub(crate) fn on_input_destroyed(&mut self, unfinished: UnfinishedRun, proofs: Vec<LossProof>) {
-        self.unfinished = Some(unfinished);
-        self.input_excuse =
-            Some(InconclusiveReason::out_of_budget(Why::Unfinished { what: unfinished }, proofs));
-    }
-
-    /// Handles a run that did not finish within `phases.recovery`. Reports a violation unless the
-    /// stall has a legitimate cause.
+    /// Reports a run that did not finish within `phases.recovery`, with the evidence on its state
+    /// and its input.
     pub(crate) fn on_unfinished(&mut self, mut unfinished: UnfinishedRun) {
         if self.common.activity.is_inactive() && unfinished.pending != Pending::Stop {
             unfinished.obstacle = Some(Obstacle::Inactive);
         }
-        // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
-        // usable input.
-        let input = &self.common.poison_input;
-        self.input_excuse = input
-            .dropped_records(|partition| self.recovery.committed_offset(partition))
-            .map(|_| {
-                InconclusiveReason::out_of_budget(Why::Unfinished { what: unfinished }, Vec::new())
-            })
-            .or_else(|| input.proof())
-            .or_else(|| input.replay_proof(self.findings.now));
-        let proof = self.common.data_loss.for_unfinished_run(&unfinished).cloned();
-        if let Some(LossProof::Quorum { .. } | LossProof::Core { .. }) = proof {
-            self.recovery.on_abandoned(self.findings.now, self.findings.now);
+        let now = self.findings.now;
+        if self.recovery.is_state_lost() {
+            let proofs = self.checkpoint_loss_proofs();
+            self.evidence().add(StateDestroyed(proofs));
         }
-        if proof.is_some() || self.recovery.is_state_lost() || self.input_excuse.is_some() {
-            self.unfinished = Some(unfinished);
-            return;
+        let input = &self.common.poison_input;
+        if self.has_lost_needed_records() {
+            self.evidence().add(RecordsGone(Vec::new()));
+        } else if let Some(reason) = input.proof().or_else(|| input.replay_proof(now)) {
+            self.evidence().add(PermanentError(reason));
+        }
+        let evidence = &self.findings.reported.evidence;
+        let ends_commits =
+            |proof: &LossProof| matches!(proof, LossProof::Quorum { .. } | LossProof::Core { .. });
+        if evidence.all().any(ends_commits) && !evidence.has::<Overload>() {
+            self.recovery.on_abandoned(now, now);
         }
         let subject = match (unfinished.crash_loop, unfinished.pending) {
             (Some(failing), _) => Subject::Role(failing.role),
@@ -739,23 +767,16 @@ impl Checkers {
         DuplicateFacts { lost: facts.lost + self.lost_outputs().len() as u64, ..facts }
     }
 
-    /// Returns the reason why the run has no verdict although no violation was found.
-    pub(crate) fn inconclusive_reason(&self) -> Option<InconclusiveReason> {
+    /// Returns all that the checkers have found.
+    pub(crate) fn findings(&self) -> RunFindings {
+        let mut findings = self.findings.reported.clone();
         if let Some(why) = self.common.undecided() {
-            return Some(InconclusiveReason::undecided(why.clone()));
-        }
-        if let Some((_, why)) = self.failure()
+            findings.inconclusive_reasons.insert(0, InconclusiveReason::undecided(why.clone()));
+        } else if let Some((_, why)) = self.failure()
             && !self.defers_commits
         {
-            return Some(InconclusiveReason::job_failed(why.clone()));
+            findings.inconclusive_reasons.insert(0, InconclusiveReason::job_failed(why.clone()));
         }
-        let proofs = &self.common.data_loss;
-        let what = self.unfinished?;
-        let proofs = match proofs.for_unfinished_run(&what) {
-            _ if self.recovery.is_state_lost() => proofs.for_checkpoints(),
-            Some(proof) => vec![proof.clone()],
-            None => return self.input_excuse.clone(),
-        };
-        Some(InconclusiveReason::out_of_budget(Why::Unfinished { what }, proofs))
+        findings
     }
 }

@@ -31,7 +31,7 @@
 //! * [`run`] builds the cluster and drives it. Its processes report events, called observations,
 //!   which `observer` passes to the [`checkers`], the [`metrics`] and `protocol_state`. The
 //!   checkers consult the oracles of [`stormglass_reference`], and report the findings of
-//!   [`stormglass_verdict`].
+//!   [`stormglass_verdict`]. Only the table of [`excuses`] lets a violation pass.
 //! * [`outcome`] is the result of a run, and a [`trace`] records the path of each record through
 //!   the job.
 //!
@@ -41,6 +41,7 @@
 
 pub mod catalog;
 pub mod checkers;
+pub mod excuses;
 pub mod metrics;
 pub(crate) mod observer;
 pub mod outcome;

@@ -28,8 +28,7 @@ use stormglass_external::SubprocessFailure;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
 use stormglass_sim::fault::Fault;
-use stormglass_sim::node::Event;
-use stormglass_sim::node::{IoStep, NodeId};
+use stormglass_sim::node::{Event, IoStep, MachineId, NodeId};
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
@@ -323,6 +322,15 @@ impl RunObserver {
         self.metrics.on_fault(now, fault, &self.protocols);
         self.checkers.on_fault_step(fault);
         self.activity.first_expiry = None;
+    }
+
+    /// Tells the checkers of all jobs that a fault has destroyed durable data on a machine, or is
+    /// armed to do so.
+    pub(crate) fn on_damaged_disk(&mut self, now: Instant, machine: MachineId) {
+        self.checkers.on_damaged_disk(now, machine);
+        for other in &mut self.submitted {
+            other.checkers.on_damaged_disk(now, machine);
+        }
     }
 
     /// Starts recording the run's history, with checkpoints unless `skip_checkpoints` is set.

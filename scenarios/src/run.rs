@@ -1,5 +1,5 @@
-//! The driver of one run: builds a simulated world from a [`Setup`], runs it to the end and checks
-//! it.
+//! The driver of one run: builds a simulated world from a [`Setup`] and runs it to the end. It
+//! checks nothing itself.
 //!
 //! A [`Run`] holds all state that determines its future. A clone continues identically, and a run
 //! can be sent to another thread between two steps.
@@ -17,8 +17,8 @@
 //!   deployment with the next, and `redeploy` decides which state is kept. `quiet` skips time in
 //!   which all jobs are idle. `reference_runs` checks such shortcuts against runs without them. A
 //!   `trial` begins and ends within a long input.
-//! * After the run: `conclusion` builds the outcome, using `loss_proofs`, `sink_rows`, the
-//!   [`host`], `repetition`, `warnings` and the recovery time from `baseline`.
+//! * After the run: `checks` adds the last findings, using `loss_proofs`, `sink_rows`, the [`host`]
+//!   and `repetition`. `conclusion` builds the outcome, with the recovery time from `baseline`.
 //!
 //! The *world* is the simulator with all machines and processes. A *fork* is a copy of a run with
 //! other random numbers from then on. A *branch* is a copy without the later faults, against which
@@ -31,14 +31,14 @@ use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use inspect::limits::Limits;
 use inspect::quiet::{self, QuietPeriod};
 use inspect::repetition;
-use reference_runs::{baseline, fault_model};
+use reference_runs::baseline;
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wait::Wait;
 use stormglass_engine::node::Node;
-use stormglass_format::budget::{Name, service_log};
+use stormglass_format::budget::service_log;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_reference_sql::run_oracle::JobOracle;
@@ -47,8 +47,7 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
-use stormglass_verdict::checks::{CheckFacts, CheckKind};
-use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
+use stormglass_verdict::finding::{Invariant, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use topology_run::TopologyRun;
 use trial::TrialPhase;
@@ -59,9 +58,10 @@ use crate::observer::queue_reader::QueueReader;
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::run::other_jobs::submitted::SubmittedRuns;
-use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer, brokers_of};
+use crate::run::other_jobs::topic_sealer::{TopicSealer, brokers_of};
 
 pub mod boot;
+mod checks;
 mod cluster;
 mod conclusion;
 mod fault_steps;
@@ -71,7 +71,6 @@ mod inspect;
 mod lifecycle;
 mod other_jobs;
 mod prepare;
-mod record_accounting;
 mod reference_runs;
 pub mod savepoint;
 mod setup;
@@ -79,15 +78,14 @@ mod sink_rows;
 mod termination;
 mod topology_run;
 mod trial;
-mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
+pub use checks::warnings::component_name;
 pub use inspect::assumptions::stubs;
 pub use inspect::endless::{ReleasedRows, SpareTasks, add_stuck_rows, states_partitions};
 pub use reference_runs::branches::FaultBranches;
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
 pub use trial::trunk::Trunk;
-pub use warnings::component_name;
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
 
@@ -531,137 +529,6 @@ impl Run {
     pub fn first_violation(mut self) -> Option<Violation> {
         Arc::make_mut(&mut self.first.cluster.setup).fail_fast = true;
         self.finish().violations().first().cloned()
-    }
-
-    /// Builds the outcome of a run that has ended or panicked.
-    fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
-        let panic = panicked.map(|payload| self.panic_violation(&*payload));
-        self.compare_with_branch();
-        let mut checked = match panic {
-            // The world stopped in the middle of a handler, so the final checks would raise false
-            // alarms.
-            None if self.first.cluster.world.exceeded().is_some() => Ok(self.cut_short(None)),
-            None if self.is_cut_short() => {
-                let mut outcome = self.cut_short(None);
-                self.submitted.merge_violations(&self.first.cluster, &mut outcome);
-                Ok(outcome)
-            }
-            None => self.check_all(),
-            Some(panic) => Err(Box::new(panic)),
-        };
-        // Repeat the run with whole tables, to find the rows behind a wrong checksum, or as the
-        // reference run for one that checked only samples.
-        if let Some(setup) = self.unsampled() {
-            let again = setup.run();
-            let Some(finding) = self.difference_of_sample(checked.as_ref().ok(), &again) else {
-                return again;
-            };
-            checked = Err(Box::new(self.violation(Subject::Cluster, finding)));
-        }
-        let mut outcome = checked.unwrap_or_else(|panic| self.cut_short(Some(*panic)));
-        if self.first.cluster.setup.next_redeployment().is_some() {
-            self.first.redeploy(outcome);
-            outcome = self.cut_short(None);
-        }
-        if self.first.cluster.setup.record.asserts_identities && outcome.bugs.is_empty() {
-            let RunOutcome { scenario, seed, violated_identities: violated, .. } = &outcome;
-            assert!(
-                violated.is_empty(),
-                "{scenario} violates identities with seed {seed}: {violated:?}"
-            );
-        }
-        if self.has_compared_reference {
-            outcome.checks.push(CheckFacts::new(CheckKind::ReferenceRun, Ok(())));
-        }
-        if let Some(origin) = &self.origin {
-            // Deciding turns refused record outcomes into violations.
-            outcome.decide();
-            fault_model::check(origin, &mut outcome);
-            repetition::check(origin, &mut outcome);
-        }
-        outcome.decide();
-        let Setup { leading, topology, .. } = &*self.first.cluster.setup;
-        if let Some(signature) = leading {
-            outcome.lead_with(signature, topology);
-        }
-        outcome
-    }
-
-    /// Builds an outcome without the final checks.
-    fn cut_short(&self, panic: Option<Violation>) -> RunOutcome {
-        let violations = [panic.as_slice(), self.observer().checkers.violations()].concat();
-        conclusion::outcome(&self.first, violations, self.limits.exceeded(&self.first.cluster))
-    }
-
-    /// Runs the final checks of all topologies. These execute user code again, which may panic.
-    fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
-        let checked = catch_unwind(AssertUnwindSafe(|| {
-            self.check_scale();
-            self.check_fault_branch();
-            let deployment = self.first.cluster.setup.deployment();
-            let without_expiry = || {
-                let setup = self.origin.as_ref().map(|origin| origin.until_deployment(deployment));
-                setup.and_then(Setup::results_without_expiry).unwrap_or_default()
-            };
-            let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
-            // Decide now, because the findings of other jobs cannot explain those of this job.
-            outcome.decide();
-            self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
-            outcome
-        }));
-        checked.map_err(|payload| Box::new(self.check_panicked(&*payload)))
-    }
-
-    fn check_panicked(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
-        let check = Name("a check at the end of the run".to_string());
-        let (message, seed) =
-            (UserText::from_panic(payload), self.first.cluster.setup.plan.run_seed());
-        self.violation(Subject::Cluster, Finding::CheckPanicked { check, message, seed })
-    }
-
-    /// Returns the violation for a panic of user code or a failed assertion.
-    fn panic_violation(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
-        let (world, setup) = (&self.first.cluster.world, &self.first.cluster.setup);
-        let (observer, process) = (self.observer(), world.panicked_process());
-        let (event, seed) = (world.events(), setup.plan.run_seed());
-        // The process may belong to a topology that was submitted later.
-        let own_process = process.filter(|process| self.layout().contains(*process));
-        let users_service = setup.topology.services().iter().find(|service| {
-            let nodes = self.layout().service_nodes(&service.name);
-            stormglass_connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
-                && process.is_some_and(|process| nodes.contains(&process))
-        });
-        // Blame a task's code or a user-defined service if one was running. Any other panic is a
-        // failed assertion of Stormglass.
-        let (subject, finding) = match (observer.panicked_task, users_service) {
-            _ if payload.is::<RehearsalMismatch>() => (None, Finding::RehearsalDiffers { seed }),
-            (Some(task), _) => {
-                let last =
-                    observer.last_executed.filter(|(last, _, at)| (*last, *at) == (task, event));
-                let executing = last.map(|(task, root, _)| (task, root));
-                let component = own_process.map(|_| setup.topology.component_of(task));
-                let subject =
-                    component.map(|component| Subject::Component(Name(component.name.to_string())));
-                let message = UserText::from_panic(payload);
-                (subject, Finding::Panicked { message, event, seed, executing })
-            }
-            (None, Some(service)) => {
-                let subject = Subject::Service(Name(service.name.to_string()));
-                let message = UserText::from_panic(payload);
-                (Some(subject), Finding::Panicked { message, event, seed, executing: None })
-            }
-            (None, None) => {
-                let role = own_process.and_then(|process| self.layout().role_of(process));
-                let subject = role.map(|(role, _)| Subject::Role(role));
-                let message = UserText::from_assertion(payload);
-                (subject, Finding::AssertionFailed { process, message, event, seed })
-            }
-        };
-        self.violation(subject.unwrap_or(Subject::Cluster), finding)
-    }
-
-    fn violation(&self, subject: Subject, finding: Finding) -> Violation {
-        Violation { subject, finding, at: self.now(), events: Vec::new() }
     }
 
     /// Returns a copy of the run whose future random numbers are reseeded. `n` distinguishes forks.

@@ -67,7 +67,7 @@ fn refresh(kind: TextKind) -> Fallible<()> {
         TextKind::Pins => pins::refresh(),
         TextKind::Dialogues => run_tests(&only(DIALOGUES)),
         TextKind::Digests => run_tests(&only(DIGESTS)),
-        TextKind::Reference => run_tests(&only(REFERENCE)),
+        TextKind::Reference => run_tests(&format!("--all-features {}", only(REFERENCE))),
         TextKind::Guide => run_tests(&only(GUIDE)),
         TextKind::RaftRs => run_tests("--release --manifest-path tests/raft-rs/Cargo.toml"),
         TextKind::Snapshots => run_tests(&format!(

@@ -64,12 +64,12 @@ pub struct ScriptArgs {
     ///
     /// To tolerate some lost, altered or repeated rows, write the cause, optionally where, and a
     /// limit, e.g. late-rows=3 or parse-errors:orders=1%. NAME can also be an input that is not
-    /// simulated, or unaudited:SINK for a sink whose rows cannot be verified. The name of a known
-    /// Flink defect turns its warning off; flink-defects turns off all of them.
+    /// simulated, a warning that is no advice, or unaudited:SINK for a sink whose rows cannot be
+    /// verified. The name of a known Flink defect accepts it; flink-defects accepts all of them.
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
     #[arg(help_heading = heading::VERDICT)]
     pub allowed: Vec<String>,
-    /// With `all`, verify each built-in operator's output for all keys, even above 100,000 records
+    /// With `auto`, audit only a sample of the keys above 100,000 records, which is faster
     #[arg(long, value_name = "KEYS", value_parser = ["auto", "all"])]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub audit: Option<String>,

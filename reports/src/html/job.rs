@@ -382,7 +382,8 @@ impl<'a> RowTables<'a> {
             };
             self.record_row(*root, [reason.to_string()])
         }));
-        let mut note = listed(dropped.len(), rows.len(), "record");
+        let all = dropped.len() + writer.finder.unnamed_losses();
+        let mut note = listed(all, rows.len(), "record");
         let trace = writer.trace;
         let until = if trace.is_brief { trace.filtered_until } else { trace.full_at };
         note.extend(until.map(|at| format!(", up to {}", words::instant(at))));

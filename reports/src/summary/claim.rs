@@ -166,7 +166,7 @@ impl Report<'_> {
         let RunOutcome { results, duplicates, .. } = self.outcome;
         if self.is_own_reference() {
             let keeps_claim = |warning: &Warning| match warning {
-                Warning::UserCode { .. } => false,
+                Warning::UserCode { .. } | Warning::StateExpires { .. } => false,
                 _ => self.scenario.hosting() == Hosting::Script,
             };
             let is_compared = self.outcome.checked(CheckKind::SameRows)
@@ -283,7 +283,10 @@ impl Report<'_> {
                     let late = if self.outcome.flow.late > 0 { " or late rows" } else { "" };
                     Some(format!("{effects}{late} {differ}, as {guarantee} allows"))
                 }
-                DeviationCause::Unexplained => None,
+                // A record outcome or a violation states these.
+                DeviationCause::ReopenedWindows
+                | DeviationCause::RepeatedResults
+                | DeviationCause::Unexplained => None,
             }
         };
         self.totals_by_cause().into_iter().filter_map(describe).collect()

@@ -42,6 +42,9 @@ pub fn section(report: &Report<'_>) -> PagePart {
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
         Finding::NoCheckpoints { .. } => "Hazard: no-checkpoints".to_string(),
+        Finding::Harm { warning } => {
+            format!("Hazard: {}", warning.allowance().unwrap_or(warning.name()))
+        }
         Finding::UpgradeHarmed { .. } | Finding::UpgradeRefused { .. } => {
             "Hazard: upgrade".to_string()
         }

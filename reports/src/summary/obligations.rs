@@ -4,7 +4,8 @@
 use stormglass_format::scenario::{
     FaultSpec, RecoveryMechanism, Scenario, Target, Time, TriggerSpec, default_faults,
 };
-use stormglass_harness::report::obligation::{Level, Obligations};
+use stormglass_harness::report::obligation::{Level, Obligations, name_of_check};
+use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_scenarios::outcome::{DEAD_LETTERS, FaultOutcome, RunOutcome};
 use stormglass_scenarios::run::Setup;
@@ -71,6 +72,11 @@ pub(crate) fn of_run(job: &Scenario, setup: &Setup, outcome: &RunOutcome) -> Obl
         {
             all.add(invariant.name(), level(invariant, outcome), invariant.statement(), result);
         }
+    }
+    for violation in outcome.violations() {
+        let Signature { invariant, component } = violation.signature();
+        all.mark_violated(&name_of_check(&invariant, &component));
+        all.mark_violated(&format!("sink:{}", violation.subject));
     }
     all
 }

@@ -86,6 +86,7 @@ impl Names<'_> {
                     calls.join("; ")
                 )
             }
+            Finding::Harm { warning } => self.serious_warning(warning),
             Finding::Unfinished { what } => self.unfinished_run(what),
             Finding::Submitted { of: submitted, finding } => {
                 format!("{}: {}", submitted.name, Names::of_job(submitted).finding(finding))
@@ -157,6 +158,7 @@ impl Names<'_> {
             Finding::TableDiffers { component, example, .. }
             | Finding::FlinkDiffers { component, example, .. }
             | Finding::PlanDiffers { component, example, .. }
+            | Finding::ResultRepeated { component, example, .. }
             | Finding::HazardOccurred { component, example, .. } => {
                 diff = TableDiff::of_sink(self.script, self.component(*component));
                 example.0.iter().for_each(|(row, copies)| diff.add(cells(row), *copies));

@@ -14,7 +14,8 @@ use stormglass_scenarios::outcome::{
 };
 use stormglass_sim::fault::DataLossKind;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
-use stormglass_verdict::finding::FindingTopology;
+use stormglass_verdict::excuse::Excused;
+use stormglass_verdict::finding::{Finding, FindingTopology};
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
 
 use crate::text::words::{Names, count, how_often, instant, plural, span};
@@ -88,6 +89,9 @@ impl Names<'_> {
         }
         if let Why::CodeFails { failure } = why {
             return self.code_failure(failure);
+        }
+        if let Why::Gap { warning } = why {
+            return self.serious_warning(warning);
         }
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
@@ -176,6 +180,8 @@ impl Names<'_> {
         let mut warning = warning.clone();
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::UserCode { component: name, .. }
+        | Warning::WorkerEnds { component: name, .. }
+        | Warning::StateExpires { sink: name, .. }
         | Warning::NothingToLookUp { bolt: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut warning
@@ -189,6 +195,21 @@ impl Names<'_> {
         }
         let (template, facts) = warning.told();
         self.fill(template, &facts, None)
+    }
+
+    /// Describes a warning that keeps a run from passing, and the option that accepts it.
+    pub(super) fn serious_warning(&self, warning: &Warning) -> String {
+        let name = warning.allowance().unwrap_or(warning.name());
+        format!("{}; `--allow {name}` accepts that", self.warning(warning))
+    }
+
+    /// Describes the violations that an excuse has taken.
+    pub fn excused(&self, Excused { excuse, violation, times }: &Excused) -> String {
+        let sentence = match &violation.finding {
+            Finding::Harm { warning } => self.warning(warning),
+            finding => self.finding(finding),
+        };
+        format!("{} ({}): {sentence}", excuse.name, how_often(*times))
     }
 
     /// Names a script's only topic after its table, as is done when there are several topics.

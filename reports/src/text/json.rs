@@ -6,6 +6,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_runner::difference::with_copies;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_verdict::checks::{CheckFacts, Warning};
+use stormglass_verdict::excuse::Excused;
 use stormglass_verdict::finding::{Finding, Violation, Witness};
 
 use crate::text::facts;
@@ -19,6 +20,9 @@ pub struct OutcomeJson<'a> {
     /// Checks that ran, and skipped checks with their reasons.
     checks: Vec<Value>,
     warnings: Vec<Value>,
+    /// The violations that do not fail the run, each with its excuse.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    excused: Vec<Value>,
     /// Tables, settings, stubs and other notes on the script, if the scenario has one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     script: Vec<Value>,
@@ -39,6 +43,7 @@ impl<'a> OutcomeJson<'a> {
             verdict: verdict(outcome, names),
             checks: outcome.checks.iter().map(|result| check(result, names)).collect(),
             warnings: outcome.warnings.iter().map(|found| warning(found, names)).collect(),
+            excused: outcome.findings.excused.iter().map(|found| excused(found, names)).collect(),
             script: Vec::new(),
             bottleneck,
             outcome,
@@ -68,6 +73,15 @@ fn check(facts: &CheckFacts, names: &Names<'_>) -> Value {
 
 fn warning(warning: &Warning, names: &Names<'_>) -> Value {
     json!({ "warning": warning.name(), "sentence": names.warning(warning) })
+}
+
+fn excused(excused: &Excused, names: &Names<'_>) -> Value {
+    json!({
+        "excuse": excused.excuse.name,
+        "effect": excused.excuse.effect.name(),
+        "times": excused.times,
+        "violation": violation(&excused.violation, names),
+    })
 }
 
 fn verdict(outcome: &RunOutcome, names: &Names<'_>) -> Value {

@@ -152,6 +152,7 @@ fn every_finding_has_its_sentence() {
         F::SumCountedAgain { component: sink, key, found: 5, expected: 4 },
         F::CountedTwice { task, tuple, from: words.into(), checkpoint, generation },
         F::PublishedTwice { task: publish, tuple, checkpoint, generation },
+        F::ResultRepeated { component: sink, rows: 4, example: WrongRows::default() },
         F::CommittedTwice { task: publish, tuple },
         F::KeyGroupDiffers {
             task,
@@ -426,6 +427,9 @@ fn every_finding_has_its_sentence() {
             place: Name("orders".into()),
             detail: None,
         },
+        F::Harm {
+            warning: Box::new(Warning::TransactionsLeft { sink: Name("publish".into()), count: 2 }),
+        },
         F::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
         F::UpgradeRefused {
             effect: Name("refused at task start".into()),
@@ -698,6 +702,7 @@ fn every_reason_has_its_sentence() {
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
         Why::JobManagerLost,
         Why::NoSavepoint { error: None },
+        Why::Gap { warning: Box::new(Warning::RetriesEnded { operator: Name("enrich".into()) }) },
         Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
     ];
     assert_all(Why::NAMES, all.iter().map(Why::name));
@@ -791,6 +796,8 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             component: sink.clone(),
             note: UserText("it has failed 2 of its tuples".into()),
         },
+        Warning::WorkerEnds { component: sink.clone(), cause: UserText("Storm ends".into()) },
+        Warning::StateExpires { sink: sink.clone(), effect: UserText("state expires".into()) },
         Warning::NoCheckpoints { effects: UserText("the first failure ends the job".into()) },
         Warning::LockWait { service: Name("db".into()), waited: Span::secs(3) },
         Warning::LockNotReleased { service: Name("db".into()), waited: Span::secs(60) },
@@ -821,6 +828,18 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::FlinkLacksSlots { left: 2, needed: 3 },
         Warning::TransactionsLeft { sink: sink.clone(), count: 2 },
         Warning::FlinkDefect { place: name("line 6"), defect: UserText("a defect".into()) },
+        Warning::FlinkDefectMet {
+            place: name("line 6"),
+            sink: sink.clone(),
+            kind: name("lag-default"),
+            defect: UserText("a defect".into()),
+        },
+        Warning::FlinkDefectUnsearched {
+            place: name("line 6"),
+            sink: sink.clone(),
+            kind: name("lag-default"),
+            defect: UserText("a defect".into()),
+        },
         Warning::SpoutRanDry { spout: sink.clone(), tuples: 20 },
         Warning::FallsBehind { job: Name("enrich".into()), most: 26_700, arrive: 40_000 },
         Warning::WatermarkStood {

@@ -13,6 +13,8 @@ pub enum OutcomeRule {
     ParseErrors,
     /// A row arrives after the watermark has passed it, and is not sent to a side output.
     LateRows,
+    /// After a restart has reset the watermark, a late row gives a window a second result.
+    ReopenedWindows,
     /// A row waits for a watermark that no further input can advance.
     StuckWatermark,
     /// An integer sum overflows its type.

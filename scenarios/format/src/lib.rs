@@ -13,6 +13,7 @@
 //! * [`secrets`]: redacts passwords and tokens in settings.
 //! * [`scenario`]: the contents of a scenario.
 //! * [`allowance`]: the causes of data loss that `--allow` can accept.
+//! * [`concern`]: the warnings that are more than advice.
 //! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: components and their wiring, as Storm describes them.
 //! * [`vertices`]: topologies that are described only by rates, costs and sizes.
@@ -28,6 +29,7 @@
 
 pub mod allowance;
 pub mod budget;
+pub mod concern;
 pub mod declaration;
 #[cfg(test)]
 mod examples;

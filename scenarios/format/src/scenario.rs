@@ -253,8 +253,8 @@ pub struct Scenario {
     pub expected_rows: BTreeMap<String, String>,
     /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Other hazards fail the
     /// run if they change a result. The list can also name a setting that is not simulated,
-    /// "unaudited:SINK", or a rule that loses, alters or duplicates data, such as "late-rows" or
-    /// "parse-errors:orders=1%".
+    /// "unaudited:SINK", a warning that is no advice, or a rule that loses, alters or duplicates
+    /// data, such as "late-rows" or "parse-errors:orders=1%".
     #[setting(default)]
     pub allow_hazards: Vec<String>,
     /// Whether the input files count as generated data. Lost records are then reported but do not
@@ -371,6 +371,11 @@ impl Scenario {
         let Some(parsed) = self.origin.script() else { return false };
         parsed.script().job.inserts.iter().any(|insert| insert.settings.drops_nulls)
             && self.has_own_data()
+    }
+
+    /// Whether a seed has drawn the whole job, so that nobody will run it anywhere else.
+    pub fn is_generated_job(&self) -> bool {
+        self.drew.contains_key("job")
     }
 
     /// Whether any topic [holds the user's own data](Self::is_own_data).

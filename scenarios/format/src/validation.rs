@@ -21,6 +21,7 @@ use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
 use crate::allowance::{Allowance, OutcomeRule};
+use crate::concern::Concern;
 use crate::host::{Hosting, JOB_TABLE, JobLoader};
 use crate::limits::{MAX_PARTITIONS, MAX_WORKER_PROCESSES};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
@@ -301,14 +302,16 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         }
         let is_hazard = known.contains(&name.as_str())
             || HazardKind::of_id(name).is_some_and(|kind| kind != HazardKind::NoCheckpoints);
-        let fits_job = has_sql || scenario.hosting() == Hosting::Job && name == DefectKind::ANY;
+        let is_concern = Concern::parse(name).is_some();
+        let fits_job = has_sql || scenario.hosting() == Hosting::Job && is_concern;
         if is_hazard && !fits_job && name != HazardKind::NoCheckpoints.name() {
             let help = "name a .sql file, or remove it";
             return invalid("allow-hazards", "`allow-hazards` needs a script", help);
         }
         // The name can be that of an input of another job.
         let is_partial = scenario.topology.job.is_some();
-        if is_hazard || is_partial || name.contains('.') || name.starts_with("unaudited:") {
+        let is_known = is_hazard || is_concern || name.starts_with("unaudited:");
+        if is_known || is_partial || name.contains('.') {
             continue;
         }
         if name == Operation::UPGRADE_HAZARD && !has_upgrade {
@@ -320,6 +323,7 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
         let mut names = Vec::from_iter(hazards.clone());
         let rules = OutcomeRule::ALL.iter().map(|rule| rule.name());
         names.extend(rules.filter(|rule| !known.contains(rule)));
+        names.extend(Concern::NAMES.iter().filter(|concern| !known.contains(concern)));
         if has_upgrade {
             names.push(Operation::UPGRADE_HAZARD);
         }

@@ -126,8 +126,9 @@ impl ServiceAddresses {
 /// based on the fault plan.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FaultEffects {
-    /// Whether durable data may have been destroyed. Only then may a checkpoint be unreadable.
-    pub(crate) data_destroyed: bool,
+    /// Whether durable data of a store may have been destroyed. Only then may a checkpoint be
+    /// unreadable.
+    pub(crate) is_store_damaged: bool,
     /// Whether the broker was asked to drop records.
     pub(crate) trimmed: bool,
     /// Maximum clock drift so far, in parts per million.
@@ -141,7 +142,8 @@ impl FaultEffects {
     /// Adds the effects of an injected fault, according to the [`Harm`] of its action.
     pub(crate) fn add(&mut self, action: &PlannedAction) {
         match action.kind().harm() {
-            Harm::Corruption | Harm::LostWrites | Harm::LostDisk => self.data_destroyed = true,
+            // The effect depends on the disk, which `Checkers::on_damaged_disk` gets.
+            Harm::Corruption | Harm::LostWrites | Harm::LostDisk => {}
             Harm::LostInput => self.trimmed = true,
             Harm::WallClock => self.clock_jumped = true,
             Harm::ClockDrift => {
@@ -158,36 +160,6 @@ impl FaultEffects {
             | Harm::LostChanges
             | Harm::Load => {}
         }
-    }
-}
-
-/// Bounds of the rates of all clocks so far.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ClockRates {
-    fast_ppm: u32,
-    slow_ppm: u32,
-}
-
-impl ClockRates {
-    pub(crate) fn new(run: &RunDescription) -> Self {
-        ClockRates { fast_ppm: run.clock_ppm, slow_ppm: run.clock_ppm }
-    }
-
-    pub(crate) fn on_fault(&mut self, effects: &FaultEffects) {
-        self.fast_ppm = effects.clock_ppm;
-        self.slow_ppm = self.slow_ppm.max(effects.slowed_ppm);
-    }
-
-    /// Returns the true time in which the fastest clock measures `span`.
-    pub(crate) fn shortest(self, span: Span) -> Span {
-        let exact = span.scale(1_000_000, 1_000_000 + u64::from(self.fast_ppm));
-        // Each of the two clock readings is truncated to whole nanoseconds.
-        Span::nanos(exact.as_nanos().saturating_sub(2))
-    }
-
-    /// Returns the true time in which the slowest clock measures `span`.
-    pub(crate) fn longest(self, span: Span) -> Span {
-        span.scale(1_000_000, 1_000_000 - u64::from(self.slow_ppm.min(999_999)))
     }
 }
 

@@ -35,7 +35,6 @@ use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Delivery, Topology};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
-use stormglass_format::plan::PlannedAction;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::fault::DataLossKind;
@@ -136,7 +135,7 @@ fn check_history(mini: &MiniEngine, events: &[Event]) -> Checkers {
 fn check_with_proofs(events: &[Event], run: &RunDescription, proofs: Vec<LossProof>) -> Checkers {
     let mut checkers = Checkers::new(run);
     if run.may_destroy {
-        checkers.on_fault(&PlannedAction::Wipe {});
+        checkers.on_damaged_disk(Instant::ZERO, run.stores[0].machine);
     }
     for (at, event) in (1..).zip(events) {
         checkers.on_observation(Instant(at), event.node, &event.what);

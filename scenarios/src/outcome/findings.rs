@@ -1,169 +1,23 @@
-//! The findings of a run. Checks only add to them, and the verdict is decided from them at the end.
+//! The verdict of a run, and queries about the findings from which it follows.
 //!
-//! A *record outcome* says what became of some input records, for example that they were lost. It
-//! is *refused* if the scenario does not allow it. A run is *vacuous* if none of its planned faults
-//! took effect.
+//! A run is *vacuous* if none of its planned faults took effect.
 
 use stormglass_api::topology::Topology;
 use stormglass_runner::signature::Signature;
 use stormglass_sim::sorted::ColdSort;
-use stormglass_verdict::finding::{Finding, FindingTopology, Invariant, Violation};
+use stormglass_verdict::decision::decide;
+use stormglass_verdict::finding::Violation;
 
 use super::{Cause, InconclusiveReason, RunOutcome, Verdict, Why};
-
-/// The results of all checks that did not pass.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
-    /// The violated invariants. After [`Findings::decide`], causes come before their symptoms.
-    pub violations: Vec<Violation>,
-    /// Reasons why the run is inconclusive, even if it has no violation.
-    pub inconclusive_reasons: Vec<InconclusiveReason>,
-    /// Record outcomes that nothing allows. [`Findings::decide`] turns each into a hazard or drops
-    /// it.
-    pub refused: Vec<RefusedOutcome>,
-}
-
-/// A record outcome that nothing accepts. It is a hazard, unless another finding can explain it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedOutcome {
-    /// The violation to report if nothing else explains the outcome.
-    pub hazard: Violation,
-    /// Whether the input and the job alone determine the outcome, so that no inconclusive reason
-    /// can explain it.
-    pub follows_from_input: bool,
-    /// Whether any input comes from the user's own files.
-    pub has_own_data: bool,
-}
-
-impl Findings {
-    /// Whether nothing has been found.
-    pub fn is_empty(&self) -> bool {
-        self.violations.is_empty()
-            && self.inconclusive_reasons.is_empty()
-            && self.refused.is_empty()
-    }
-
-    /// Adds a reason for an inconclusive verdict, without proofs of lost data.
-    pub fn mark_inconclusive(&mut self, cause: Cause, why: Why) {
-        self.inconclusive_reasons.push(InconclusiveReason::new(cause, why));
-    }
-
-    /// Adds the decided findings of an upstream, earlier or submitted job.
-    pub(crate) fn adopt(&mut self, other: Findings, job: &FindingTopology) {
-        for violation in other.violations {
-            let violation = match violation.finding {
-                Finding::Submitted { .. } | Finding::NoCheckpoints { .. } => violation,
-                _ => job.attach(violation),
-            };
-            // The preliminary run of an upstream job may have reported the same violation.
-            if !self.violations.contains(&violation) {
-                self.violations.push(violation);
-            }
-        }
-        for mut reason in other.inconclusive_reasons {
-            reason.job.get_or_insert_with(|| Box::new(job.clone()));
-            self.inconclusive_reasons.push(reason);
-        }
-    }
-
-    /// Adds the findings of the same job without faults, which come before their symptoms.
-    pub fn adopt_fault_free(
-        &mut self,
-        Findings { mut violations, inconclusive_reasons: mut reasons, .. }: Findings,
-    ) {
-        reasons.iter_mut().for_each(|reason| reason.is_fault_free = violations.is_empty());
-        violations
-            .retain(|new| self.violations.iter().all(|known| known.invariant() != new.invariant()));
-        self.violations.splice(0..0, violations);
-        self.inconclusive_reasons.splice(0..0, reasons);
-    }
-
-    /// Removes the violations that an inconclusive reason invalidates, sorts causes before their
-    /// symptoms, and returns the verdict.
-    pub fn decide(&mut self) -> Verdict {
-        let Findings { violations, inconclusive_reasons: reasons, refused } = self;
-        let has_failed = violations.iter().any(|violation| Rank::of(violation) < Rank::Hazard);
-        for refusal in refused.drain(..) {
-            let is_explained = has_failed || reasons.iter().any(|reason| reason.explains(&refusal));
-            if !is_explained
-                && violations.iter().all(|violation| violation.finding != refusal.hazard.finding)
-            {
-                violations.push(refusal.hazard);
-            }
-        }
-        // The first reason is the main one: prefer one that invalidates a violation, then overload,
-        // and put a vacuous run last.
-        reasons.cold_sort_by_key(|reason| {
-            let is_decisive = violations.iter().any(|violation| reason.voids(violation));
-            (!is_decisive, reason.cause != Cause::Overloaded, reason.cause == Cause::Vacuous)
-        });
-        violations.retain(|violation| !reasons.iter().any(|reason| reason.voids(violation)));
-        violations.cold_sort_by_key(Rank::of);
-        let failures = violations.iter().map(|violation| match violation.invariant() {
-            Invariant::Hazard => Verdict::Hazard,
-            _ => Verdict::Failed,
-        });
-        Verdict::of(failures.chain(reasons.iter().map(|_| Verdict::Inconclusive)))
-    }
-}
-
-/// The place of a violation in a report. Those of one rank keep the order of their discovery.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    /// Code that does not repeat its results explains any other violation.
-    Determinism,
-    Safety,
-    /// Ranks after safety, because a job also stalls if it waits for something that it has lost.
-    Liveness,
-    Hazard,
-    Threshold,
-}
-
-impl Rank {
-    fn of(violation: &Violation) -> Rank {
-        match violation.invariant() {
-            _ if matches!(violation.finding, Finding::RehearsalDiffers { .. }) => Rank::Determinism,
-            Invariant::Progress => Rank::Liveness,
-            Invariant::Hazard => Rank::Hazard,
-            Invariant::Threshold => Rank::Threshold,
-            _ => Rank::Safety,
-        }
-    }
-}
-
-impl InconclusiveReason {
-    /// Whether this reason accounts for a refused record outcome, which is then not reported as a
-    /// hazard.
-    fn explains(&self, refusal: &RefusedOutcome) -> bool {
-        match self.cause {
-            _ if refusal.follows_from_input => false,
-            Cause::Vacuous | Cause::Undecided => matches!(self.why, Why::TimingDecides { .. }),
-            // The job stalls because of the loss.
-            Cause::OutOfBudget => !refusal.has_own_data,
-            _ => true,
-        }
-    }
-
-    /// Whether this reason invalidates a violation.
-    fn voids(&self, violation: &Violation) -> bool {
-        use Invariant::{ExpectedRows, Hazard, Threshold};
-        let invariant = violation.invariant();
-        match self.why {
-            _ if self.job.is_some() => false,
-            _ if matches!(violation.finding, Finding::Submitted { .. }) => false,
-            // The simulated job is not the user's. The invariants of the engine hold for any job.
-            Why::NotSimulated { .. } => matches!(invariant, ExpectedRows | Hazard | Threshold),
-            Why::NotRepeatable { .. } => true,
-            // A job that does not finish without faults cannot finish with them.
-            _ => self.is_fault_free && matches!(invariant, Invariant::Progress | Threshold),
-        }
-    }
-}
+use crate::excuses::EXCUSES;
 
 impl RunOutcome {
-    /// Sets the verdict, after the last check.
+    /// Sets the verdict from the findings so far.
     pub(crate) fn decide(&mut self) {
-        self.verdict = self.findings.decide();
+        let (verdict, findings) = decide(std::mem::take(&mut self.findings), EXCUSES);
+        self.warnings.retain(|warning| findings.warnings().all(|known| known != warning));
+        self.verdict = verdict;
+        self.findings = findings;
     }
 
     /// Returns the verdict and its reason in a few words.

@@ -310,6 +310,15 @@ impl FaultInjector {
         let mut inject = |fault: &Fault| cluster.world.inject(fault).unwrap_or_default();
         let effect = inject(&instances[0]);
         instances[1..].iter().for_each(|other| _ = inject(other));
+        if let Fault::RotFile { machine, .. }
+        | Fault::WipeDisk { machine }
+        | Fault::LoseDisk { machine, .. }
+        | Fault::FailDisk { machine, .. } = step
+            && cluster.setup.plan.faults[plan_index].action.destroys()
+            && (effect.took_effect || effect.armed.is_some())
+        {
+            cluster.world.watcher_mut().on_damaged_disk(now, *machine);
+        }
         if !repair {
             let state = &mut self.states[plan_index];
             if effect.took_effect || effect.armed.is_some() || state.has_hit {

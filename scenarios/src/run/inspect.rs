@@ -26,9 +26,9 @@ use stormglass_verdict::pending::{Obstacle, Pending};
 
 use self::checkpoint_files::FileInspector;
 use self::kafka::KafkaInspector;
+use super::checks::warnings;
 use super::cluster::SimulatedCluster;
 use super::faults::{FaultInjector, FaultState};
-use super::warnings;
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, LeaderStatus, LeakedMemory, MembershipSize, Placement,
     ReplicaStatus, Replication, RunnableTask, UploadStatus,

@@ -98,14 +98,9 @@ impl TopologyRun {
         let index = next.deployment() + 1;
         let metadata = self.final_metadata().filter(|_| self.is_redeployment_due());
         let inherited = metadata.map(|metadata| metadata.for_deployment(index));
-        // The last deployment decides whether these reasons apply to all deployments.
-        outcome.findings.inconclusive_reasons.retain(|reason| reason.cause != Cause::Vacuous);
-        outcome.findings.decide();
-        outcome.findings.inconclusive_reasons.retain(|reason| reason.cause != Cause::NotSimulated);
         if inherited.is_none() {
             outcome.findings.mark_inconclusive(Cause::Undecided, Why::NoSavepoint { error: None });
         }
-        outcome.decide();
         next.select_deployment(index);
         let stopped_at = self.progress.stopped_at.unwrap_or(now);
         let faults = self.faults.intervals(&self.cluster);

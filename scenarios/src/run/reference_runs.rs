@@ -9,7 +9,7 @@
 //! `baseline` and its `branches` have no faults, the run of `fault_model` has none that are out of
 //! scope, the experiment of `overload` has faster machines, that of `timeouts` has no timeouts, and
 //! [`results_without_expiry`] disables state TTL. The preliminary runs of `aim` find the times of
-//! operations.
+//! operations, and those of `suspicions` settle warnings.
 //!
 //! A branch is a copy of a run that continues with other faults. A skip jumps over a stretch of
 //! virtual time in which the job is idle.
@@ -34,6 +34,7 @@ pub(super) mod branches;
 pub(super) mod fault_model;
 mod overload;
 mod shortfall;
+pub(super) mod suspicions;
 pub(super) mod timeouts;
 
 /// Time for which a branch runs before its digest is compared.

@@ -6,6 +6,8 @@ use stormglass_sim::units::Names;
 
 use crate::finding::{OutputRow, UserText, named};
 
+mod classes;
+
 /// A part of the verdict.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a check", plural = "checks")]
@@ -24,7 +26,7 @@ pub enum CheckKind {
     StateInFields,
     /// The built-in operators before a sink emit what their specifications compute.
     Audit,
-    /// Like `audit`, but only for a random sample of keys, because the input is large.
+    /// Like `audit`, but only for a random sample of keys, as `audit` asks for.
     SampledAudit,
     /// State or outputs that the topology declares commutative are the same in another order.
     AnyOrder,
@@ -93,10 +95,10 @@ named! {
     InputRemoved: "a queue has removed records that the job may not have read",
     /// An upgrade changed or drained the job, or discarded its state.
     Upgraded: "the upgrade changed the job or its state, so no single batch result applies",
-    /// The input has too many records for a naive evaluation, and nothing suggests wrong rows.
+    /// `audit` asks for a sample, and nothing suggests wrong rows.
     LargeInput { records: u64 }:
-        "the input is large, so the plan was checked on its first {records:record}; `--audit all` \
-        compares all rows",
+        "`audit` asks for a sample, so the plan was checked on the first {records:record}; \
+        `--audit all` compares all rows",
     /// Effects were repeated or lost, as the guarantee allows.
     EffectsRepeated { restarts: u64, replayed: u64 }:
         "after {restarts:restart} and {replayed:replayed record} the guarantee allows different \
@@ -121,14 +123,18 @@ named! {
 }
 
 named! {
-    /// A condition that violates no invariant, but that the author of a job probably did not
-    /// intend.
+    /// A condition that the author of a job probably did not intend. Its
+    /// [class](Warning::class) decides whether the run can pass.
     Warning:
     /// A sink has published nothing from an input with records.
     NothingPublished { sink: Name, records: u64 }:
         "{sink} published nothing; the input has {records:record}",
     /// A remark on a component's code, which runs in a subprocess or a JVM.
     UserCode { component: Name, note: UserText }: "{component}: {note}",
+    /// A subprocess has emitted a tuple that a worker of Storm does not survive.
+    WorkerEnds { component: Name, cause: UserText }: "{component}: {cause}",
+    /// The state of a jar expires in an outage, and that changes the rows of a sink.
+    StateExpires { sink: Name, effect: UserText }: "{sink}: {effect}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// A request has waited for a lock of another job in a shared service.
@@ -148,13 +154,12 @@ named! {
         their state and restored it from the changelog",
     /// Transactions have expired during a restart, and none of them happened to be pre-committed.
     OutageExceedsTransactions { outage: Span, timeout: Span }:
-        "the job was down for {outage}, beyond its transaction timeout ({timeout}): the same \
-        failure just after a checkpoint loses rows; try `crash worker on checkpoint-completed`",
+        "the job was down for {outage}, beyond its transaction timeout ({timeout}): such an \
+        outage just after a checkpoint loses rows",
     /// A time to live is not much longer than a recovery. The oracle expires state as the run did.
     RecoveryOutlastsTtl { bolt: Name, state: Name, ttl: Span, delay: Span }:
         "a restart or upgrade has delayed records by about {delay}, but `{state}` of {bolt} \
-        expires after {ttl}: they can find it empty, which no check objects to; assert on the \
-        rows",
+        expires after {ttl}: they can find it empty, which changes the rows",
     /// Threads of a job with changelogs left their consumer group, as after Kafka's
     /// `max.poll.interval.ms`.
     GroupLeft { count: u64, service: Name, interval: Span }:
@@ -210,6 +215,13 @@ named! {
         or block readers; abort them when a task recovers",
     /// The script has the shape of a known defect of Flink.
     FlinkDefect { place: Name, defect: UserText }: "{place}: {defect}",
+    /// The user's rows meet a known defect of Flink, which has the name `kind`.
+    FlinkDefectMet { place: Name, sink: Name, kind: Name, defect: UserText }:
+        "{place}: your rows meet {defect}",
+    /// The script has the shape of a known defect of Flink, and not all of the user's rows could be
+    /// searched for it.
+    FlinkDefectUnsearched { place: Name, sink: Name, kind: Name, defect: UserText }:
+        "{place}: not all of your rows could be searched for {defect}",
     /// The subprocess of a spout has emitted all its tuples before the first fault.
     SpoutRanDry { spout: Name, tuples: u64 }:
         "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \

@@ -23,6 +23,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::pending::UnfinishedRun;
+use crate::checks::Warning;
 use crate::layout::ClusterLayout;
 
 mod cluster;
@@ -290,7 +291,10 @@ findings! {
         generation: Generation }:
         "{task} published {tuple} twice; the second time with checkpoint {checkpoint:#} of \
         generation {generation:#}",
-
+    /// A sink has several rows for a window or key of which its query gives one.
+    ResultRepeated { component: ComponentId, rows: u64, example: WrongRows }:
+        "{component} has a second result for a window or key, which late rows do not explain: \
+        {rows:row} too many{example:, e.g. *|}",
     /// With a changelog: two transactions of a task contain an effect of the same tuple.
     CommittedTwice { task: TaskId, tuple: TupleId }:
         "{task} committed the effect of {tuple} twice",
@@ -598,9 +602,9 @@ findings! {
     /// A checkpoint other than the newest was declared unreadable.
     OldCheckpointUnreadable { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} was declared unreadable, but it is not the newest",
-    /// A checkpoint was declared unreadable in a run that destroys nothing durable.
+    /// A checkpoint was declared unreadable in a run that damages no store.
     CheckpointUndamaged { checkpoint: CheckpointId }:
-        "checkpoint {checkpoint:#} was declared unreadable, but this run destroys no data",
+        "checkpoint {checkpoint:#} was declared unreadable, but no fault has damaged a store",
     /// A checkpoint was declared unreadable, though every file has an undamaged copy.
     CheckpointReadable { checkpoint: CheckpointId }:
         "checkpoint {checkpoint:#} was declared unreadable, but its files have undamaged copies",
@@ -738,6 +742,8 @@ findings! {
     OutcomeRefused { rule: Name, count: u64, effect: Name, place: Name, detail: Option<UserText> }:
         "{count:,} {effect} in {place}{detail:: *|}. `--allow {rule}` accepts that, and `--allow \
          {rule}=N` sets a limit",
+    /// A warning of the class `harm`, or a suspicion that another run has confirmed.
+    Harm { warning: Box<Warning> },
     /// A job takes no checkpoints, and needs them.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// The new job of an upgrade cannot restore the savepoint.

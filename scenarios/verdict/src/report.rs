@@ -11,9 +11,10 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_sim::time::Instant;
 
 use crate::checks::{CheckFacts, CheckKind, Skipped};
+use crate::decision::RunFindings;
+use crate::excuse::ExcuseTable;
 use crate::expectations::Expectations;
 use crate::finding::{Finding, Subject, Violation, Witness};
-use crate::pending::Pending;
 
 /// The violations of a run, in the order of discovery.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +22,9 @@ pub struct Findings {
     /// Whether a checksum of the results differs, so that the full tables are needed to describe
     /// the violation.
     pub needs_tables: bool,
-    violations: Vec<Violation>,
+    /// The violations so far, and the evidence.
+    pub reported: RunFindings,
+    excuses: ExcuseTable,
     /// The job that is checked. Without it, only the first violation of each invariant is kept.
     topology: Option<Arc<Topology>>,
     /// Set in a traced run.
@@ -34,8 +37,8 @@ pub struct Findings {
 
 impl Findings {
     /// Creates the findings of a job that has not run yet.
-    pub fn new(topology: Arc<Topology>) -> Findings {
-        Findings { topology: Some(topology), ..Findings::default() }
+    pub fn new(topology: Arc<Topology>, excuses: ExcuseTable) -> Findings {
+        Findings { topology: Some(topology), excuses, ..Findings::default() }
     }
     /// Advances the time to an observation and wraps it for the checkers.
     #[inline]
@@ -44,14 +47,21 @@ impl Findings {
         CheckedEvent { witness, findings: self }
     }
     /// Records the violation, unless an earlier one of the same invariant explains it.
+    ///
+    /// An excuse that already applies takes it now, so that it neither ends the run nor stands for
+    /// a later violation. More evidence cannot undo that.
     #[cold]
     pub fn raise(&mut self, violation: Violation) {
+        let excuses = self.excuses.iter().copied().filter(|excuse| !excuse.effect.is_symptom());
+        if self.reported.try_excuses(&violation, excuses) {
+            return;
+        }
         let explains = |known: &Violation| {
             known.invariant() == violation.invariant()
                 && self.topology.as_ref().is_none_or(|job| known.explains(&violation, job))
         };
-        if !self.violations.iter().any(explains) {
-            self.violations.push(violation);
+        if !self.violations().iter().any(explains) {
+            self.reported.violations.push(violation);
         }
     }
     /// Reports a violation at the current time, with the observations that explain it.
@@ -84,17 +94,9 @@ impl Findings {
             self.record_check(CheckKind::AnyOrder, result);
         }
     }
-    /// Records a loss in place of its symptom: that the job waits for the lost outputs.
-    pub fn raise_loss(&mut self, loss: Violation) {
-        self.violations.retain(|known| {
-            !matches!(&known.finding, Finding::Unfinished { what }
-                if matches!(what.pending, Pending::Outputs { .. }))
-        });
-        self.raise(loss);
-    }
-    /// Returns the violations, in the order of discovery.
+    /// Returns the violations without an excuse, in the order of discovery.
     pub fn violations(&self) -> &[Violation] {
-        &self.violations
+        &self.reported.violations
     }
 }
 

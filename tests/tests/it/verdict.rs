@@ -24,7 +24,8 @@ use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::Finding;
 
-pub(crate) mod any_order;
+pub(crate) mod agreement;
+mod any_order;
 pub(crate) mod assertions;
 pub(crate) mod bad_input;
 pub(crate) mod decision;

@@ -59,6 +59,13 @@ pub enum Diagnosis {
     Continues {
         sink: String,
         cause: String,
+        /// Whether the cause is state that has expired in an outage of this run.
+        has_expired: bool,
+    },
+    /// State expires in an outage, and that changes a sink's rows or fails the job.
+    Expires {
+        sink: String,
+        effect: String,
     },
     /// The sink's output cannot be read back, so only its input is checked.
     Unread {
@@ -508,7 +515,9 @@ impl SinkComparison<'_> {
         let uses = &actual[first_differing].uses;
         let influence =
             describe(uses.get(&Influence::Watermark).or(uses.first()).or(clock).copied());
-        let cause = evidence.expiry_in_outage(first_differing).unwrap_or_else(|| {
+        let expiry = evidence.expiry_in_outage(first_differing);
+        let has_expired = expiry.is_some();
+        let cause = expiry.unwrap_or_else(|| {
             format!(
                 "the output of {} depends on {influence}",
                 self.graph.operator(first_differing).label
@@ -537,7 +546,7 @@ impl SinkComparison<'_> {
                 self.graph.operator(first_differing).label
             ))
         } else {
-            Diagnosis::Continues { sink: self.name().into(), cause }
+            Diagnosis::Continues { sink: self.name().into(), cause, has_expired }
         })
     }
 

@@ -90,13 +90,16 @@ fn failure_rows(JobResults { tally, failures, .. }: &JobResults, folder: &Path) 
 /// Returns a row for each obligation: first the failed ones, then by level.
 fn obligation_rows(tally: &Tally) -> Vec<TableRow> {
     let mut rows = Vec::new();
-    for (name, Obligation { level, subject, exercised, why, .. }) in &tally.obligations.0 {
-        let has_failed = tally.failures.iter().any(|group| {
-            let (invariant, place) = (&group.signature.invariant, &group.signature.component);
-            name.strip_prefix("sink:") == Some(place)
-                || name == invariant
-                || *name == name_of_check(invariant, place)
-        });
+    for (name, Obligation { level, subject, exercised, violated, why, .. }) in &tally.obligations.0
+    {
+        // Only the simulated cluster counts violations, and older folders lack them.
+        let has_failed = *violated > 0
+            || tally.failures.iter().any(|group| {
+                let (invariant, place) = (&group.signature.invariant, &group.signature.component);
+                name.strip_prefix("sink:") == Some(place)
+                    || name == invariant
+                    || *name == name_of_check(invariant, place)
+            });
         let (result, colour) = match (has_failed, exercised, level) {
             (true, ..) => ("failed", "red"),
             (_, 0, Level::Supporting) => ("untested", "soft"),

@@ -3,7 +3,7 @@
 //! A row contains nothing machine-dependent. A run folder keeps the rows of the runs that do not
 //! pass; the others are only counted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use stormglass_runner::fault::ProtocolFault;
@@ -55,6 +55,8 @@ pub struct RunDetails {
     pub warnings: Vec<(String, String)>,
     /// The limits of a pass, each in words that follow a number of runs: "with an allowed hazard".
     pub caveats: Vec<String>,
+    /// The names of the excuses that have applied.
+    pub excuses: BTreeSet<String>,
 }
 
 /// A violation of an invariant in one run.
@@ -81,15 +83,30 @@ pub struct InconclusiveSummary {
     /// Descriptions of permanently lost data, if that is the reason.
     #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "Vec::is_empty"))]
     pub proofs: Vec<String>,
+    /// Whether the job gave up for good, although its settings should have survived the faults. No
+    /// share of such runs is acceptable.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "std::ops::Not::not"))]
+    pub gave_up: bool,
 }
 
 impl InconclusiveSummary {
     /// The `cause` of a run that exceeded its wall-clock limit.
     pub const TIMEOUT: &str = "seed-timeout";
 
+    /// Whether a campaign counts two runs together.
+    pub(super) fn is_like(&self, other: &InconclusiveSummary) -> bool {
+        self.cause == other.cause && self.reason == other.reason && self.gave_up == other.gave_up
+    }
+
     /// Creates a reason without proofs.
     pub fn new(cause: &str, reason: &str, why: String) -> Self {
-        InconclusiveSummary { cause: cause.into(), reason: reason.into(), why, proofs: Vec::new() }
+        InconclusiveSummary {
+            cause: cause.into(),
+            reason: reason.into(),
+            why,
+            proofs: Vec::new(),
+            gave_up: false,
+        }
     }
 }
 

@@ -70,6 +70,13 @@ impl CampaignSummary<'_> {
                 let text = format!("{} exceeded --seed-timeout", part_of_scope(group.seeds));
                 findings.push((Verdict::Inconclusive, text));
             }
+            for group in tally.inconclusive_reasons.iter().filter(|group| group.reason.gave_up) {
+                let text = format!(
+                    "the job gave up for good in {}; `--allow gives-up` accepts that",
+                    part_of_scope(group.seeds)
+                );
+                findings.push((Verdict::Inconclusive, text));
+            }
             if !missing.is_empty() {
                 findings.push((
                     Verdict::Inconclusive,
@@ -148,6 +155,7 @@ impl CampaignSummary<'_> {
             page.lead.verbatim(format!("planted bug {name}: {seen}\n"));
         }
         self.add_warnings(&mut page);
+        page.line(Urgency::Note, "excused", self.excuses());
         tallies.iter().for_each(|tally| add_history(tally, &mut page));
         let reasons = || {
             tallies.iter().flat_map(|tally| {
@@ -195,6 +203,16 @@ impl CampaignSummary<'_> {
             }
         }
         all
+    }
+
+    /// Counts the runs in which each excuse has applied.
+    fn excuses(&self) -> String {
+        let mut sums = BTreeMap::<&str, u64>::new();
+        for (excuse, runs) in self.tallies.iter().flat_map(|tally| &tally.excuses) {
+            *sums.entry(excuse).or_default() += runs;
+        }
+        let entries = sums.iter().map(|(name, runs)| format!("{name} in {}", plural(*runs, "run")));
+        Vec::from_iter(entries).join(", ")
     }
 
     /// Adds a line for each warning, with the first seed that raised it.

@@ -105,6 +105,9 @@ pub struct Tally {
     pub warnings: Vec<WarningGroup>,
     /// Number of passed runs with each caveat.
     pub caveats: BTreeMap<String, u64>,
+    /// Number of runs in which each excuse has applied.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
+    pub excuses: BTreeMap<String, u64>,
     /// Failed runs by signature, in the order of the signatures.
     pub failures: Vec<FailureGroup>,
     /// The results of the job's pinned cases, by path.
@@ -325,7 +328,7 @@ impl Tally {
 
     /// Adds the result of one run, and takes the details other than `reached` out of its row.
     pub fn add(&mut self, row: &mut RunRow) {
-        let RunDetails { obligations, fault_phases, counts, reached, warnings, caveats } =
+        let RunDetails { obligations, fault_phases, counts, reached, warnings, caveats, excuses } =
             std::mem::take(&mut row.details);
         row.details.reached.clone_from(&reached);
         let (seed, has_failed) = (row.seed, row.verdict.is_failure());
@@ -339,6 +342,7 @@ impl Tally {
             obligations,
             counts,
             caveats: caveats.into_iter().map(|caveat| (caveat, 1)).collect(),
+            excuses: excuses.into_iter().map(|excuse| (excuse, 1)).collect(),
             ..Tally::default()
         };
         run.effective_faults.add(row.effective_faults);
@@ -405,6 +409,9 @@ impl Tally {
         for (caveat, runs) in other.caveats {
             *self.caveats.entry(caveat).or_default() += runs;
         }
+        for (excuse, runs) in other.excuses {
+            *self.excuses.entry(excuse).or_default() += runs;
+        }
         add_groups(
             &mut self.warnings,
             other.warnings,
@@ -415,7 +422,7 @@ impl Tally {
         add_groups(
             &mut self.inconclusive_reasons,
             other.inconclusive_reasons,
-            |a, b| a.reason.cause == b.reason.cause && a.reason.reason == b.reason.reason,
+            |a, b| a.reason.is_like(&b.reason),
             |group| group.first_seed,
             |group| &mut group.seeds,
         );

@@ -52,8 +52,16 @@ pub struct Obligation {
     pub runs: u64,
     /// Number of runs that exercised it.
     pub exercised: u64,
+    /// Number of runs that violated it, also as the symptom of another failure.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "is_zero"))]
+    pub violated: u64,
     /// The reason why a run did not exercise it; empty if all did.
     pub why: String,
+}
+
+#[cfg(feature = "cli")]
+const fn is_zero(runs: &u64) -> bool {
+    *runs == 0
 }
 
 /// The obligations of one or more runs by name, such as `fault:2` or `no-loss`.
@@ -129,9 +137,17 @@ impl Obligations {
     /// Adds an obligation of a single run. `result` has the reason if the run did not exercise it.
     pub fn add(&mut self, name: &str, level: Level, subject: &str, result: Result<(), &str>) {
         let (exercised, why) = (result.is_ok().into(), result.err().unwrap_or_default().into());
-        let new = Obligation { level, subject: subject.into(), runs: 1, exercised, why };
+        let new =
+            Obligation { level, subject: subject.into(), runs: 1, exercised, violated: 0, why };
         if self.0.get(name).is_none_or(|known| known.exercised == 0) {
             self.0.insert(name.into(), new);
+        }
+    }
+
+    /// Records that a single run has violated an obligation, if it has one of this name.
+    pub fn mark_violated(&mut self, name: &str) {
+        if let Some(obligation) = self.0.get_mut(name) {
+            obligation.violated = 1;
         }
     }
 
@@ -144,6 +160,7 @@ impl Obligations {
             };
             known.runs += new.runs;
             known.exercised += new.exercised;
+            known.violated += new.violated;
             known.level = known.level.min(new.level);
             for (text, other) in [(&mut known.why, new.why), (&mut known.subject, new.subject)] {
                 if text.is_empty() || !other.is_empty() && other < *text {

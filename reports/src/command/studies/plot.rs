@@ -21,6 +21,7 @@ use stormglass_studies::sweep::useful_work::FormulaParameters;
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_studies::{failover, trade_off};
 use stormglass_topologies::Registry;
+use stormglass_verdict::decision::Reported;
 use stormglass_verdict::finding::{Finding, Invariant};
 
 use super::advise::numbers::require_positive;
@@ -192,15 +193,14 @@ pub(super) fn measure(
     registry: &Registry,
     inputs: &files::Files,
 ) -> Result<(Scenario, Option<(Verdict, String)>), Diagnostic> {
-    let (model, mut outcome) = as_vertices(setup.clone(), registry, &|file| inputs.load(file))?;
+    let (model, outcome) = as_vertices(setup.clone(), registry, &|file| inputs.load(file))?;
     // These findings are about the settings, which a study replaces.
-    outcome.findings.violations.retain(|violation| {
+    let first = outcome.violations().iter().find(|violation| {
         violation.invariant() != Invariant::Threshold
             && !matches!(violation.finding, Finding::NoCheckpoints { .. })
     });
-    let (verdict, names) =
-        (outcome.findings.decide(), Names::new(&setup.scenario, &setup.topology));
-    Ok((model, outcome.violations().first().map(|first| (verdict, names.finding(&first.finding)))))
+    let names = Names::new(&setup.scenario, &setup.topology);
+    Ok((model, first.map(|first| (first.verdict(), names.finding(&first.finding)))))
 }
 
 pub(super) fn default_seeds(job: &Scenario) -> Range<u64> {

@@ -327,7 +327,7 @@ pub(super) fn check_names(Testbed { job, reference, .. }: &Testbed) -> Result<()
         let help = suggest(sink, sinks.keys().map(String::as_str), "sinks");
         return Err(format!("the application writes no rows to `{sink}`\nhelp: {help}").into());
     }
-    if !job.allowed.is_empty() && reference.rules.is_empty() {
+    if job.row_allowances().next().is_some() && reference.rules.is_empty() {
         return Err("--allow has no effect, because no sink is compared\nhelp: remove it".into());
     }
     if (job.effects_file.is_some() || job.printed.is_some()) && !sinks.contains_key(EFFECTS) {

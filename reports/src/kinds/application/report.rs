@@ -110,19 +110,15 @@ impl<'a> ApplicationReport<'a> {
         format!("{}: {sentence}{}", self.job.name, services::embedded_note(outcome))
     }
 
-    /// Returns the kind and the sentence of each warning.
+    /// Returns the kind and the sentence of each warning. All are advice: harm is a finding, and a
+    /// gap makes the run inconclusive.
     pub(super) fn warnings(&self) -> Vec<(String, String)> {
         let CheckedRun { outcome, finding, inconclusive, .. } = self.run;
         let mut all = Vec::new();
         if finding.is_none() && inconclusive.is_none() {
-            all.extend(self.excuses().into_iter().map(|text| ("not-compared", text)));
+            all.extend(self.uncompared_values().into_iter().map(|text| ("not-compared", text)));
         }
         all.extend(sentences::unsupported(outcome).into_iter().map(|text| ("not-simulated", text)));
-        if outcome.deliveries.has_stale_state && !self.run.excused.is_empty() {
-            let text = "a member whose session had expired wrote old state to a changelog, so \
-                        values may be too low; only transactions prevent that";
-            all.push(("stale-state", text.into()));
-        }
         if let Some(topic) = outcome.deliveries.aborted_reads.first().filter(|_| finding.is_none())
         {
             let text = format!(
@@ -130,11 +126,6 @@ impl<'a> ApplicationReport<'a> {
                  only because their retries were equal; set `isolation.level` to `read_committed`"
             );
             all.push(("reads-uncommitted", text));
-        }
-        if self.run.account.as_ref().is_some_and(|account| account.rejected > 0) {
-            let text =
-                "a bolt fails some records even without faults, and their spout gives them up";
-            all.push(("given-up", text.into()));
         }
         let failing = self.reference.and_then(|reference| reference.run.error_of_each_record());
         all.extend(failing.map(|error| {
@@ -151,8 +142,8 @@ impl<'a> ApplicationReport<'a> {
     }
 
     /// Says, for each sink in which a difference was tolerated, which values were not compared.
-    fn excuses(&self) -> Vec<String> {
-        let excused = self.rules().filter(|(sink, _)| self.run.excused.contains(*sink));
+    fn uncompared_values(&self) -> Vec<String> {
+        let sinks = self.rules().filter(|(sink, _)| self.run.partly_compared.contains(*sink));
         let sentence = |(sink, rule): (&String, &SinkRule)| {
             let parts = match rule.accumulating.is_empty() {
                 true => "an extra row".to_string(),
@@ -160,16 +151,17 @@ impl<'a> ApplicationReport<'a> {
             };
             let guarantee = sentences::guarantee(rule.guarantee);
             let floored = Parts::from_iter(rule.floors.keys().map(|(part, _)| part.clone()));
-            let floors = match floored.is_empty() || self.run.outcome.deliveries.has_stale_state {
-                true => String::new(),
-                false => format!("; a floor still applies to {}", named_parts(&floored)),
+            let floors = if floored.is_empty() {
+                String::new()
+            } else {
+                format!("; a floor still applies to {}", named_parts(&floored))
             };
             format!(
                 "{parts} of `{sink}` not compared: it changes if a record does not count exactly \
                  once, which {guarantee} permits{floors}"
             )
         };
-        excused.map(sentence).collect()
+        sinks.map(sentence).collect()
     }
 
     pub(super) fn page(&self) -> Page {
@@ -318,14 +310,15 @@ impl<'a> ApplicationReport<'a> {
     }
 
     pub(super) fn details(&self) -> Map<String, Value> {
-        let CheckedRun { outcome, finding, inconclusive, excused, allowed, account, .. } = self.run;
+        let CheckedRun { outcome, finding, inconclusive, allowed, account, .. } = self.run;
         keys_of(json!({
             "repeatable": self.job.is_repeatable(),
             "digest": outcome.digest,
             "plan": outcome.plan,
             "finding": finding,
             "inconclusive": inconclusive,
-            "excused": excused,
+            "excused": self.run.partly_compared,
+            "excuses": self.run.excuses,
             "allowed": allowed,
             "account": account,
             "deliveries": outcome.deliveries,

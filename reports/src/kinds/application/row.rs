@@ -12,6 +12,8 @@ use stormglass_harness::campaign::row::{
 use stormglass_harness::report::obligation::{Level, Obligations};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::fault::FaultKind;
+use stormglass_verdict::decision::Reported;
+use stormglass_verdict::finding::Invariant;
 
 use super::report::{ApplicationReport, describe_rule};
 use super::{case, sentences, services, storm};
@@ -20,8 +22,8 @@ impl ApplicationReport<'_> {
     /// Returns the obligations of the run. `has_given_faults` says that `--fault` names its faults.
     /// `situations` is the level of those that only a campaign can be expected to reach.
     pub(super) fn obligations(&self, has_given_faults: bool, situations: Level) -> Obligations {
-        let (mut all, CheckedRun { outcome, excused, account, .. }) =
-            (Obligations::default(), self.run);
+        let CheckedRun { outcome, partly_compared, account, .. } = self.run;
+        let mut all = Obligations::default();
         let unless = |is_missing: bool, why| if is_missing { Err(why) } else { Ok(()) };
         if has_given_faults {
             let has_effect = |index| outcome.faults().any(|(effective, _)| effective == index);
@@ -34,7 +36,7 @@ impl ApplicationReport<'_> {
                 &format!("sink:{sink}"),
                 Level::Guarantee,
                 subject,
-                unless(excused.contains(sink), why),
+                unless(partly_compared.contains(sink), why),
             );
         }
         if let Some(account) = account {
@@ -47,8 +49,13 @@ impl ApplicationReport<'_> {
         }
         self.add_situations(&mut all, situations);
         self.add_calls(&mut all, situations);
-        for (signature, _) in self.run.signatures() {
+        for (signature, finding) in self.run.signatures() {
             all.add(&signature.invariant, Level::Supporting, "", Ok(()));
+            all.mark_violated(&match (&finding.sink, finding.invariant()) {
+                (Some(sink), _) => format!("sink:{}", sink.name),
+                (None, Invariant::Progress) => "progress".into(),
+                (None, _) => "tuple-trees".into(),
+            });
         }
         all
     }
@@ -196,7 +203,7 @@ impl ApplicationReport<'_> {
         case::fault_kinds(run).for_each(|kind| *faults.entry(kind).or_default() += 1);
         let effective = outcome.faults().map(|(index, _)| &outcome.plan.faults[index]);
         let warnings = self.warnings();
-        let has_excuse = warnings.iter().any(|(kind, _)| kind == "not-compared");
+        let has_uncompared_values = warnings.iter().any(|(kind, _)| kind == "not-compared");
         RunRow {
             scenario: job.name.clone(),
             seed: outcome.plan.seed,
@@ -213,8 +220,9 @@ impl ApplicationReport<'_> {
                 counts: json!({ "faults": faults, "compared": self.describe_rules() }),
                 reached: BTreeMap::new(),
                 warnings,
+                excuses: run.excuses.clone(),
                 caveats: Vec::from_iter(
-                    has_excuse.then(|| "with values that were not compared".into()),
+                    has_uncompared_values.then(|| "with values that were not compared".into()),
                 ),
             },
         }

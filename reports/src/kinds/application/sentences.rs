@@ -103,6 +103,7 @@ pub(super) fn finding(finding: &ApplicationFinding) -> String {
             Cause::RebalanceLoop { .. } => {
                 "the application drops out of its group while it works".into()
             }
+            Cause::FailedTuples { records } => format!("{} given up", were(*records, "record")),
             Cause::StuckInstance { .. } => "an instance runs, but has stopped working".into(),
             _ => "the application does not finish its input".into(),
         };
@@ -258,6 +259,17 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
         Cause::StuckInstance { instance } => (
             format!("instance-{} missed its poll timeout, and never returned", instance + 1),
             "look for a call without a timeout, or for a connection that an error has leaked",
+        ),
+        Cause::StaleChangelog => (
+            "a member whose session had expired wrote old state to a changelog, so values are too \
+             low"
+            .into(),
+            "only transactions prevent that: set `processing.guarantee=exactly_once_v2`; `--allow \
+             changed-rows` accepts it",
+        ),
+        Cause::FailedTuples { .. } => (
+            "a bolt fails them even without faults, and their spout does not emit them again".into(),
+            "ack the records that are meant to be dropped; `--allow failed-tuples` accepts the loss",
         ),
         Cause::Call(bug) => services::describe_bug(bug),
         Cause::Storm(bug) => storm::describe_bug(bug),

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use stormglass_format::concern::Concern;
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::distribution::RunDistribution;
 use stormglass_harness::campaign::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
 use stormglass_harness::report::obligation::Obligations;
 use stormglass_scenarios::outcome::audit::AuditCounts;
-use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{InconclusiveReason, Quantiles, RunOutcome, Verdict, Why};
 use stormglass_verdict::checks::Skipped;
 
 use crate::summary::Report;
@@ -135,6 +136,7 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         reason: reason.why.name().to_string(),
         why: names.inconclusive_reason(reason),
         proofs: reason.proofs.iter().map(describe_proof).collect(),
+        gave_up: has_given_up_early(report, reason),
     });
     let mut fault_phases = Vec::new();
     for fault in outcome.faults.iter().filter(|fault| fault.took_effect) {
@@ -154,6 +156,8 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         // The whole runs of the campaign compare the result, and its first line counts the others.
         warnings.retain(|(kind, _)| kind != Skipped::Unfinished.name());
     }
+    let excuses = outcome.findings.excused.iter().map(|excused| excused.excuse);
+    let excuses = excuses.filter(|excuse| !excuse.effect.is_symptom());
     RunRow {
         scenario: outcome.scenario.clone(),
         seed: outcome.seed,
@@ -170,8 +174,22 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
             caveats,
             warnings,
+            excuses: excuses.map(|excuse| excuse.name.to_string()).collect(),
         },
     }
+}
+
+/// Whether the job has ended for good, although its settings should have survived the faults.
+fn has_given_up_early(report: &Report<'_>, reason: &InconclusiveReason) -> bool {
+    let concern = Concern::GivesUp;
+    let is_early = match reason.why {
+        Why::JobFailed { failures, .. } => failures > report.outcome.effective_faults() as u64,
+        Why::CodeFails { .. } => true,
+        _ => false,
+    };
+    is_early
+        && concern.scope().includes(report.scenario)
+        && !concern.is_allowed(None, &report.scenario.allow_hazards)
 }
 
 fn is_generated(outcome: &RunOutcome) -> bool {

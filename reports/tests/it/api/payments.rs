@@ -165,17 +165,15 @@ fn a_sink_that_loses_rows_violates_no_loss_and_not_progress() {
 }
 
 #[test]
-fn a_sink_that_never_aborts_gets_a_warning() {
+fn a_sink_that_never_aborts_is_a_hazard() {
     let folder = folder("never-abort");
     let crash = "fault=[{on={event='pre-committed',nth=5},crash={who='pre-committed-sink'}}]";
-    for (variant, warns) in [("never-abort", true), ("right", false)] {
+    for (variant, verdict) in [("never-abort", "hazard"), ("right", "passed")] {
         let line =
             format!("run ./pay.toml -s 1 --set {crash} --set services.vault.variant={variant}");
         let text = command(&folder, &line);
-        assert!(
-            text.starts_with("passed") && text.contains("prepared transaction") == warns,
-            "{text}"
-        );
+        assert!(text.starts_with(verdict), "{text}");
+        assert_eq!(text.contains("prepared transaction"), verdict == "hazard", "{text}");
     }
 }
 

@@ -567,12 +567,13 @@ fn a_report_says_when_the_fields_of_a_best_effort_bolt_are_not_checked() {
 }
 
 #[test]
-fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
+fn a_time_to_live_that_a_recovery_outlasts_is_suspected() {
     let warns_with = |ttl, faults: &[Fault], setting: &str| {
         let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
         let simulation = crashed(|numbers| numbers.bolt("work", 1, seen)).faults(faults);
         let run = simulation.setting(setting).run_without_case(0);
-        run.outcome.warnings.iter().any(|warning| warning.name() == "recovery-outlasts-ttl")
+        let mut warnings = run.outcome.warnings.iter().chain(run.outcome.findings.warnings());
+        warnings.any(|warning| warning.name() == "recovery-outlasts-ttl")
     };
     let warns = |ttl, faults: &[Fault]| warns_with(ttl, faults, "recovery=checkpoints");
     let crash =

@@ -379,7 +379,8 @@ fn only_an_outage_lets_state_expire_before_its_timer() {
         project.run("pitfalls.ExpiringRate", &format!("{input} {options}"))
     };
     let outage = "--set topology.jar.restore-delay=ttl";
-    assert_names(&run(""), 0, &["none lost", "the job then fails"]);
+    assert_names(&run(""), 1, &["the job then fails", "`--allow ttl`"]);
+    assert_names(&run("--allow ttl"), 0, &["none lost", "the job then fails"]);
     assert_names(&run(outage), 1, &["expired in an outage of 120s", "NullPointerException"]);
     let right = run(&format!("{outage} -- reloads"));
     assert_says(&right, 0, "none lost");

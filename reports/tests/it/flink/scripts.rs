@@ -122,8 +122,10 @@ fn partitions_are_read_from_folders_and_committed_by_the_watermark() {
     std::fs::create_dir_all(folder.path("logs/dt=2026-01-01")).unwrap();
     folder.write("logs/dt=2026-01-01/a", &"2026-01-01 10:00:00\n".repeat(4));
     folder.write("logs/dt=2026-01-01/.unfinished", "no time");
-    let output = folder.shell("stormglass run job.sql --input logs=logs --rows - --encoded");
-    assert_shows(&output, 0, &["dt=2026-01-01/_SUCCESS", "shows 3 rows after the commit"]);
+    let line = "stormglass run job.sql --input logs=logs --rows - --encoded";
+    let expected = ["dt=2026-01-01/_SUCCESS", "shows 3 rows after the commit"];
+    assert_shows(&folder.shell(line), 1, &expected);
+    assert_shows(&folder.shell(&format!("{line} --allow rows-after-commit")), 0, &expected);
 }
 
 #[test]

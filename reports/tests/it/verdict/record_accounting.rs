@@ -107,9 +107,11 @@ fn losses_of_a_large_input_are_counted_or_named_as_not_counted() {
 }
 
 #[test]
-fn records_that_an_engine_skips_are_unaccounted_for() {
+fn records_that_an_engine_skips_count_as_lost() {
     let line = "stormglass run word-count --seed 1 --bug restore-one-too-far -v";
-    assert_says(&Folder::new("accounting-skipped").shell(line), 1, "unaccounted for");
+    let output = Folder::new("accounting-skipped").shell(line);
+    assert_says(&output, 1, "lost 12 records");
+    assert_says(&output, 1, "0 pending + 12 lost");
 }
 
 #[test]

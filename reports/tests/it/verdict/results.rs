@@ -548,17 +548,36 @@ fn a_row_that_still_waits_for_its_partner_in_processing_time_is_not_missing() {
     expect(&script("waits-for-partner", &text), "job.sql", 0, "cells undetermined");
 }
 
+/// The operator of a group window forgets its watermark at a restart.
 #[test]
-fn a_run_warns_of_a_defect_of_flink_unless_its_rows_avoid_it() {
+fn allowed_late_rows_accept_no_second_result_of_a_window() {
+    let table = format!("CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA}");
+    let window = "ts, INTERVAL '1' SECOND";
+    let query = format!("SELECT TUMBLE_START({window}), COUNT(*) FROM t GROUP BY TUMBLE({window})");
+    let sink = "CREATE TABLE o (start_at TIMESTAMP(3), n BIGINT) WITH ('connector' = 'paimon')";
+    let folder = script("window-twice", &format!("{table}; {sink}; INSERT INTO o {query};"));
+    // After the tenth record, all are late for the first window.
+    let seconds = (0..10).chain([0; 20]).chain([20]);
+    let records = seconds.map(|second| json!({ "ts": format!("2026-01-01 00:00:{second:02}") }));
+    let faults = "checkpoint.interval = '1s'\ncluster.workers = 1
+        fault = [{ at = '15s', crash.who = 'worker' }]";
+    add_records(&folder, records, faults);
+    expect(&folder, "job.toml --allow late-rows", 1, "hazard: reopened-windows");
+    expect(&folder, "job.toml --allow late-rows,reopened-windows", 0, "passed");
+}
+
+#[test]
+fn a_defect_of_flink_is_a_hazard_if_own_rows_meet_it() {
     let query = "SELECT v FROM t QUALIFY ROW_NUMBER() OVER (ORDER BY v) = 1";
     let folder = script("flink-defect", &format!("CREATE TABLE t (v INT) {KAFKA}; {query};"));
     let warning = "line 1: a defect of Flink 2.3 (top-1-without-retraction";
     let warns = |arguments| expect(&folder, arguments, 0, EQUALS_BATCH).contains(warning);
     assert!(warns("job.sql") && !warns("job.sql --allow flink-defects"));
-    for (second, is_new_leader) in [(1, true), (3, false)] {
-        add_records(&folder, [json!({ "v": 2 }), json!({ "v": second })], "");
-        assert_eq!(warns("job.toml"), is_new_leader);
-    }
+    add_records(&folder, [json!({ "v": 2 }), json!({ "v": 3 })], "");
+    assert!(!warns("job.toml"));
+    add_records(&folder, [json!({ "v": 2 }), json!({ "v": 1 })], "");
+    expect(&folder, "job.toml", 1, "hazard: line 1: your rows meet a defect of Flink 2.3");
+    expect(&folder, "job.toml --allow top-1-without-retraction", 0, EQUALS_BATCH);
 }
 
 /// Writes a script with two aggregations into `a` and `b`, each with a value column and options.

@@ -83,6 +83,12 @@ pub enum Cause {
     StuckInstance {
         instance: usize,
     },
+    /// Values are too low, after a member whose session had expired wrote old state to a changelog.
+    StaleChangelog,
+    /// A bolt fails records even without faults, and their spout gives them up.
+    FailedTuples {
+        records: u64,
+    },
     /// A bug in the calls to a database, an HTTP service or a file.
     Call(CallBug),
     /// A bug in a component of a topology.
@@ -113,6 +119,8 @@ impl Cause {
             Cause::EffectBeforeCommit { .. } => "effect-before-commit",
             Cause::CrashLoop { .. } => "crash-loop",
             Cause::StuckInstance { .. } => "stuck-instance",
+            Cause::StaleChangelog => "stale-changelog",
+            Cause::FailedTuples { .. } => "failed-tuples",
             Cause::Call(bug) => bug.kind.name(),
             Cause::Storm(bug) => bug.kind.name(),
             Cause::Unknown => "unknown-cause",

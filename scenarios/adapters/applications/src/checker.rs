@@ -4,6 +4,8 @@
 //! The reference is learned from fault-free runs and has a `SinkRule` for each sink. A part is a
 //! field of a row; it is accumulating if it changes when a record is delivered twice, as a count
 //! does. For a Storm topology, the `Account` also gives the outcome of each spout tuple.
+//!
+//! The checker only reports findings, and the evidence for [their excuses](crate::excuses).
 
 use std::collections::BTreeSet;
 
@@ -12,9 +14,17 @@ use stormglass_kafka_wire::events::{BrokerEvent, Position};
 use stormglass_runner::difference::RowDifference;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
-use stormglass_scenarios::outcome::record_outcomes::{Acceptance, OutcomeRule, RecordOutcomes};
+use stormglass_scenarios::outcome::record_outcomes::{
+    Acceptance, OutcomeEffect, OutcomeRule, RecordOutcome, RecordOutcomes,
+};
+use stormglass_verdict::decision::{Reported, decide};
+use stormglass_verdict::finding::Invariant;
 
 use crate::cause::Cause;
+use crate::excuses::{
+    DEAD_LETTERS, DeadLetters, EXCUSES, ExactSink, Findings, Ignored, PendingRecords,
+    UnknownRepeats,
+};
 use crate::job::Guarantee;
 use crate::ledger::{Entry, Ledger, Measurements};
 use crate::outcome::{ApplicationOutcome, Ending, Standing, System};
@@ -22,7 +32,7 @@ use crate::reference::{Reference, SinkRule};
 use crate::rows::{Parts, Row, Shape, compare, peaks};
 use crate::storm::account::{Account, evident_bugs, settle};
 use crate::storm::bug::{TopologyBug, TopologyBugKind};
-use crate::storm::trace::{Trace, state_sink};
+use crate::storm::trace::Trace;
 
 #[cfg(test)]
 mod tests;
@@ -77,6 +87,19 @@ pub enum InconclusiveKind {
     Silenced,
 }
 
+/// What the checks of a run have found, before any excuse.
+#[derive(Default)]
+pub(crate) struct Checks {
+    pub(crate) findings: Findings,
+    /// All differences of rows, also those that the guarantee or `--allow` accepts.
+    record_outcomes: RecordOutcomes,
+    /// The sinks whose accumulating parts were not compared.
+    partly_compared: BTreeSet<String>,
+    account: Option<Account>,
+    measurements: Measurements,
+}
+
+/// A run with its verdict, as a case file stores it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckedRun {
     pub outcome: ApplicationOutcome,
@@ -87,8 +110,12 @@ pub struct CheckedRun {
     pub other_findings: Vec<ApplicationFinding>,
     pub inconclusive: Option<InconclusiveKind>,
     /// The sinks whose accumulating parts were not compared, because records were redelivered.
-    pub excused: BTreeSet<String>,
-    /// The sink, the rule and the number of the wrong rows that `--allow` has accepted.
+    #[serde(rename = "excused")]
+    pub partly_compared: BTreeSet<String>,
+    /// The names of the excuses that have kept a finding from failing the run.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excuses: BTreeSet<String>,
+    /// The sink, the rule and the number of the wrong rows that `--allow` or dead letters excuse.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed: Vec<(String, OutcomeRule, u64)>,
     /// The record accounting of a Storm topology; `None` for a Kafka application.
@@ -97,8 +124,33 @@ pub struct CheckedRun {
     pub measurements: Measurements,
 }
 
-impl ApplicationFinding {
-    pub fn signature(&self) -> Signature {
+impl WrongSink {
+    pub(crate) fn has_unexpected_rows(&self) -> bool {
+        !self.difference.unexpected.is_empty()
+    }
+}
+
+impl Reported for ApplicationFinding {
+    type Reason = InconclusiveKind;
+
+    fn invariant(&self) -> Invariant {
+        match (&self.cause, &self.sink) {
+            (Cause::StaleChangelog | Cause::FailedTuples { .. }, _) => Invariant::Hazard,
+            (_, Some(_)) => Invariant::SameRows,
+            (Cause::Storm(bug), _) if bug.kind == TopologyBugKind::BatchCountedTwice => {
+                Invariant::NoDuplicate
+            }
+            (Cause::Storm(_) | Cause::OffsetReset, _) => Invariant::NoLoss,
+            (_, None) => Invariant::Progress,
+        }
+    }
+
+    /// The checker reports causes before their symptoms.
+    fn sort(findings: &mut Findings) {
+        findings.violations.sort_by_key(|finding| finding.invariant() == Invariant::Hazard);
+    }
+
+    fn signature(&self) -> Signature {
         let invariant = match (&self.cause, &self.sink) {
             (Cause::Unknown, None) => "progress",
             (Cause::Unknown, Some(_)) => "wrong-rows",
@@ -123,6 +175,15 @@ fn has_repeats(run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool 
         || run.trace.iter().any(Trace::has_failures)
 }
 
+/// Whether `word` occurs in `text`, other than as a part of a longer word or number.
+fn has_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(start, _)| {
+        let neighbours =
+            [text[..start].chars().next_back(), text[start + word.len()..].chars().next()];
+        !neighbours.into_iter().flatten().any(char::is_alphanumeric)
+    })
+}
+
 impl SinkRule {
     /// Whether the sink has several rows, all equal in their compared parts.
     fn has_only_alike_rows(&self) -> bool {
@@ -131,7 +192,7 @@ impl SinkRule {
     }
 
     /// Whether the guarantee lets the accumulating parts of this run differ, or lets it gain rows.
-    fn excuses(&self, run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool {
+    fn is_partly_compared(&self, run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool {
         (!self.accumulating.is_empty() || self.gains_rows)
             && match self.guarantee {
                 Guarantee::ExactlyOnce => false,
@@ -151,6 +212,14 @@ impl SinkRule {
         })
     }
 
+    /// Whether the only wrong rows of an at-least-once sink are values below their floors.
+    fn has_only_shortfalls(&self, difference: &RowDifference<Row>, rows: &[Row]) -> bool {
+        let shortfalls = self.shortfalls(rows).count();
+        self.guarantee == Guarantee::AtLeastOnce
+            && shortfalls > 0
+            && difference.missing.len().max(difference.unexpected.len()) <= shortfalls
+    }
+
     /// Returns the differences that the guarantee and the entries of `allowed` forbid. Adds all
     /// differences to `record_outcomes`.
     fn violations(
@@ -162,7 +231,7 @@ impl SinkRule {
         record_outcomes: &mut RecordOutcomes,
     ) -> RowDifference<Row> {
         let rows = self.shape.view(run.rows(sink));
-        let mut difference = match self.excuses(run, baseline) {
+        let mut difference = match self.is_partly_compared(run, baseline) {
             false => compare(&Vec::from_iter(&self.rows), &rows, &self.left_out),
             true => {
                 let is_at_least_once = self.guarantee == Guarantee::AtLeastOnce;
@@ -174,11 +243,11 @@ impl SinkRule {
                 let may_differ =
                     self.gains_rows || !is_at_least_once || expected.len() < self.rows.len();
                 difference.unexpected.retain(|_| !may_differ);
-                // No framework can keep a zombie from its changelog without transactions.
-                let has_floors = is_at_least_once && !run.deliveries.has_stale_state;
-                for (floor, reached) in self.shortfalls(run.rows(sink)).filter(|_| has_floors) {
-                    difference.missing.push(floor);
-                    difference.unexpected.push(reached);
+                if is_at_least_once {
+                    for (floor, reached) in self.shortfalls(run.rows(sink)) {
+                        difference.missing.push(floor);
+                        difference.unexpected.push(reached);
+                    }
                 }
                 difference
             }
@@ -220,21 +289,48 @@ impl CheckedRun {
             }
             .then_some(InconclusiveKind::NoOutput),
         };
-        let is_unfit = finding.is_some() || inconclusive.is_some();
-        is_unfit.then(|| CheckedRun {
-            outcome: outcome.clone(),
-            finding,
-            other_findings: Vec::new(),
-            inconclusive,
-            excused: BTreeSet::new(),
-            allowed: Vec::new(),
-            account: None,
-            measurements: Measurements::default(),
-        })
+        let mut checks = Checks::default();
+        checks.findings.violations.extend(finding);
+        checks.findings.inconclusive_reasons.extend(inconclusive);
+        (!checks.findings.is_empty()).then(|| CheckedRun::decide(outcome.clone(), checks))
+    }
+
+    /// Applies the excuses, and keeps the first finding at each sink and component.
+    pub(crate) fn decide(outcome: ApplicationOutcome, checks: Checks) -> CheckedRun {
+        let Checks { findings, record_outcomes, partly_compared, account, measurements } = checks;
+        let (_, Findings { mut violations, excused, inconclusive_reasons, .. }) =
+            decide(findings, EXCUSES);
+        let mut places = BTreeSet::new();
+        violations.retain(|finding| places.insert(finding.signature().component));
+        let mut violations = violations.into_iter();
+        let mut allowed = Vec::new();
+        for RecordOutcome { place, rule, count, accepted, .. } in record_outcomes.rules {
+            if accepted == Some(Acceptance::Allowed) {
+                allowed.push((place, rule, count));
+            }
+        }
+        let with_letters = excused.iter().filter(|excused| *excused.excuse == DEAD_LETTERS);
+        for sink in with_letters.flat_map(|excused| &excused.violation.sink) {
+            let rows = sink.difference.missing.len() as u64;
+            allowed.push((sink.name.clone(), OutcomeRule::DeadLetters, rows));
+        }
+        let excuses = excused.iter().map(|excused| excused.excuse);
+        let excuses = excuses.filter(|excuse| !excuse.effect.is_symptom());
+        CheckedRun {
+            outcome,
+            finding: violations.next(),
+            other_findings: violations.collect(),
+            inconclusive: inconclusive_reasons.into_iter().next(),
+            partly_compared,
+            excuses: excuses.map(|excuse| excuse.name.to_string()).collect(),
+            allowed,
+            account,
+            measurements,
+        }
     }
 
     pub fn verdict(&self) -> Verdict {
-        let failures = self.finding.iter().map(|_| Verdict::Failed);
+        let failures = self.finding.iter().chain(&self.other_findings).map(Reported::verdict);
         Verdict::of(failures.chain(self.inconclusive.iter().map(|_| Verdict::Inconclusive)))
     }
 
@@ -255,16 +351,6 @@ impl CheckedRun {
         let wanted = others.find(|other| other.signature() == *signature);
         if let Some((leading, wanted)) = self.finding.as_mut().zip(wanted) {
             std::mem::swap(leading, wanted);
-        }
-    }
-
-    /// Adds a failure, unless an earlier one is at the same sink or component.
-    pub(crate) fn add(&mut self, finding: ApplicationFinding) {
-        let place = finding.signature().component;
-        if self.finding.is_none() {
-            self.finding = Some(finding);
-        } else if self.signatures().iter().all(|(known, _)| known.component != place) {
-            self.other_findings.push(finding);
         }
     }
 }
@@ -290,58 +376,74 @@ impl Reference {
         }
     }
 
-    /// Checks a run against the reference. The bugs from record accounting take the place of wrong
-    /// rows, because it is unknown which bolt writes to which sink.
+    /// Checks a run against the reference, and decides its verdict.
     pub fn check(&self, outcome: ApplicationOutcome) -> CheckedRun {
-        let excused = self.rules.iter().filter(|(_, rule)| rule.excuses(&outcome, &self.run));
-        let excused = excused.map(|(sink, _)| sink.clone()).collect();
-        let (account, bugs) = self.settle(&outcome).unzip();
-        let mut inconclusive = self
-            .inconclusive_reason(&outcome)
-            .or_else(|| self.inconclusive_by_account(account.as_ref()?));
-        let mut record_outcomes = RecordOutcomes::default();
-        let mut findings = self.findings(&outcome, &mut record_outcomes);
-        // Rows of pending records may be late rather than lost.
-        if let Some(bolt) = account.iter().flat_map(|account| account.pending.keys()).next() {
-            let found = findings.len();
-            findings
-                .retain(|finding| finding.sink.iter().all(|sink| sink.difference.has_surplus()));
-            if findings.len() < found {
-                inconclusive.get_or_insert(InconclusiveKind::Pending(Some(bolt.clone())));
-            }
-        }
-        findings.retain(|finding| {
-            finding.sink.iter().all(|sink| !self.has_dead_letters(sink, &outcome))
-        });
-        if let Some(bugs) = bugs.filter(|bugs| !bugs.is_empty()) {
-            let finding = |bug| ApplicationFinding { cause: Cause::Storm(bug), sink: None };
-            findings = bugs.into_iter().map(finding).collect();
-        }
-        record_outcomes
-            .rules
-            .retain(|record_outcome| record_outcome.accepted == Some(Acceptance::Allowed));
-        let allowed = record_outcomes
-            .rules
-            .into_iter()
-            .map(|record_outcome| (record_outcome.place, record_outcome.rule, record_outcome.count))
-            .collect();
-        let (finding, other_findings) = Default::default();
-        let mut run = CheckedRun {
-            measurements: self.measure(&outcome),
-            outcome,
-            finding,
-            other_findings,
-            inconclusive,
-            excused,
-            allowed,
-            account,
-        };
-        findings.into_iter().for_each(|finding| run.add(finding));
-        run
+        let checks = self.checks(&outcome);
+        CheckedRun::decide(outcome, checks)
     }
 
-    /// Whether the wrong rows of a sink are only missing ones after a refused write, and each has a
-    /// dead letter: a new row of a sink that is not compared, which names its record if it has one.
+    /// Returns all findings of a run, and the evidence for their excuses.
+    pub(crate) fn checks(&self, run: &ApplicationOutcome) -> Checks {
+        let mut checks = Checks { measurements: self.measure(run), ..Checks::default() };
+        checks.findings.inconclusive_reasons.extend(self.inconclusive_reason(run));
+        if let Some((account, bugs)) = self.settle(run) {
+            self.check_account(&account, bugs, &mut checks);
+            checks.account = Some(account);
+        }
+        let found = self.findings(run, &mut checks.record_outcomes);
+        let Findings { violations, evidence, .. } = &mut checks.findings;
+        for sink in found.iter().flat_map(|finding| &finding.sink) {
+            if self.has_dead_letters(sink, run) {
+                let rows = sink.difference.missing.len();
+                evidence.add(DeadLetters { sink: sink.name.clone(), rows });
+            }
+        }
+        violations.extend(found);
+        evidence.add(Ignored(self.ignored.clone()));
+        for (sink, rule) in &self.rules {
+            if rule.is_partly_compared(run, &self.run) {
+                checks.partly_compared.insert(sink.clone());
+            }
+            if self.lacks_repeats(rule, run) {
+                evidence.add(UnknownRepeats(sink.clone()));
+            }
+            if run.trace.is_some() && self.is_exact(sink, rule, run) {
+                evidence.add(ExactSink(sink.clone()));
+            }
+        }
+        checks
+    }
+
+    /// Reports the bugs of a topology, its pending records, and those that it has given up.
+    fn check_account(&self, account: &Account, bugs: Vec<TopologyBug>, checks: &mut Checks) {
+        let findings = &mut checks.findings;
+        let of_all_sinks = |cause| ApplicationFinding { cause, sink: None };
+        findings.violations.extend(bugs.into_iter().map(Cause::Storm).map(of_all_sinks));
+        findings.inconclusive_reasons.extend(self.inconclusive_by_account(account));
+        if let Some(bolt) = account.pending.keys().next() {
+            findings.evidence.add(PendingRecords(bolt.clone()));
+        }
+        let records = account.rejected;
+        let may_lose = self.guarantee == Some(Guarantee::AtMostOnce);
+        let given_up = RecordOutcome {
+            among: account.records(),
+            accepted: may_lose.then_some(Acceptance::Guarantee),
+            ..RecordOutcome::new(OutcomeRule::FailedTuples, OutcomeEffect::Lost, "spouts", records)
+        };
+        if !checks.record_outcomes.add(&self.allowed, given_up) {
+            findings.violations.push(of_all_sinks(Cause::FailedTuples { records }));
+        }
+    }
+
+    /// Whether an exactly-once sink has the rows of the run without faults, in all their parts.
+    fn is_exact(&self, sink: &str, rule: &SinkRule, run: &ApplicationOutcome) -> bool {
+        rule.guarantee == Guarantee::ExactlyOnce
+            && rule.left_out.is_empty()
+            && rule.violations(sink, run, &self.run, &[], &mut RecordOutcomes::default()).is_empty()
+    }
+
+    /// Whether a write was refused, and each missing row of a sink has a dead letter: a new row of
+    /// a sink that is not compared, which names its record if it has one.
     fn has_dead_letters(&self, sink: &WrongSink, run: &ApplicationOutcome) -> bool {
         let is_rejection = |event: &BrokerEvent| matches!(event, BrokerEvent::Rejected { .. });
         let was_refused = run.requests().any(is_rejection) || run.failed_calls().next().is_some();
@@ -358,11 +460,11 @@ impl Reference {
                 let texts =
                     Vec::from_iter(letters.iter().map(|row| format!("{} {}", row.key, row.value)));
                 records.len() <= texts.len()
-                    && records.iter().all(|record| texts.iter().any(|text| text.contains(record)))
+                    && records.iter().all(|record| texts.iter().any(|text| has_word(text, record)))
             }
             None => missing.len() <= letters.len(),
         };
-        was_refused && has_all && !sink.difference.has_surplus()
+        was_refused && has_all
     }
 
     fn measure(&self, run: &ApplicationOutcome) -> Measurements {
@@ -381,29 +483,13 @@ impl Reference {
         }
     }
 
-    /// Returns the record accounting of a Storm run, and its bugs in the components that the user
-    /// does not ignore. Returns `None` for a Kafka application.
+    /// Returns the record accounting of a Storm run, and its bugs; `None` for a Kafka application.
     fn settle(&self, run: &ApplicationOutcome) -> Option<(Account, Vec<TopologyBug>)> {
         let (trace, is_fault_free) = (run.trace.as_ref()?, run.faults().next().is_none());
         let (account, mut bugs) = settle(trace, &self.habits, self.guarantee, is_fault_free);
         if !run.is_complete() {
             bugs = evident_bugs(trace).collect();
         }
-        // Some aggregates are unaffected by a failed attempt, so correct final values clear the
-        // bug.
-        bugs.retain(|TopologyBug { kind, component, .. }| {
-            let sink = state_sink(component);
-            let is_right = |rule: &SinkRule| {
-                rule.guarantee == Guarantee::ExactlyOnce
-                    && rule.left_out.is_empty()
-                    && rule
-                        .violations(&sink, run, &self.run, &[], &mut RecordOutcomes::default())
-                        .is_empty()
-            };
-            *kind != TopologyBugKind::BatchCountedTwice
-                || !self.rules.get(&sink).is_some_and(is_right)
-        });
-        bugs.retain(|bug| !self.ignored.contains(&bug.component));
         Some((account, bugs))
     }
 
@@ -458,15 +544,18 @@ impl Reference {
         let is_comparable = run.is_complete() && self.unstable.is_empty();
         let wrong = self.rules.iter().filter(|_| is_comparable).filter_map(|(sink, rule)| {
             let difference = rule.violations(sink, run, &self.run, &self.allowed, record_outcomes);
-            if difference.is_empty()
-                || !difference.unexpected.is_empty() && self.lacks_repeats(rule, run)
-            {
+            if difference.is_empty() {
                 return None;
             }
+            let is_stale = run.deliveries.has_stale_state
+                && rule.has_only_shortfalls(&difference, run.rows(sink));
             let sink = wrong_sink(sink, difference);
             let record = sink.record.as_ref().map(|(_, entry)| entry);
-            let cause =
-                Cause::of_difference(&sink.name, &sink.difference, record, rule, run, &self.run);
+            let cause = if is_stale {
+                Cause::StaleChangelog
+            } else {
+                Cause::of_difference(&sink.name, &sink.difference, record, rule, run, &self.run)
+            };
             Some(ApplicationFinding { cause, sink: Some(sink) })
         });
         let stuck = run.deliveries.stuck_instance.map(|instance| Cause::StuckInstance { instance });

@@ -137,17 +137,19 @@ pub struct Timing {
 /// Checks that an entry of `--allow` has a meaning for a Kafka application or a Storm jar.
 ///
 /// # Errors
-/// If it names no rule of [`OutcomeRule::OF_ROWS`], or its limit is neither a count nor a share.
+/// If no application can meet its rule, or its limit is neither a count nor a share.
 pub fn check_allowance(entry: &str) -> Result<(), String> {
+    let can_occur =
+        |rule| OutcomeRule::OF_ROWS.contains(&rule) || rule == OutcomeRule::FailedTuples;
     match Allowance::parse(entry) {
-        Some(allowance) if OutcomeRule::OF_ROWS.contains(&allowance.rule) => {
+        Some(allowance) if can_occur(allowance.rule) => {
             let help = "help: write =3 or =0.5%";
             let error = || format!("the limit of `{entry}` is neither a count nor a share\n{help}");
             allowance.maximum(0).map(drop).ok_or_else(error)
         }
         _ => Err(format!(
             "`{entry}` cannot be allowed for a Kafka application or a Storm jar\nhelp: allow \
-             missing-rows, changed-rows or repeated-rows"
+             missing-rows, changed-rows, repeated-rows or failed-tuples"
         )),
     }
 }
@@ -171,7 +173,13 @@ impl ApplicationJob {
 
     /// Returns the sinks that the entries of `allowed` name.
     pub fn allowed_sinks(&self) -> impl Iterator<Item = &str> {
-        self.allowed.iter().filter_map(|entry| Allowance::parse(entry)?.place)
+        self.row_allowances().filter_map(|allowance| allowance.place)
+    }
+
+    /// Returns the entries of `--allow` that are about the rows of sinks.
+    pub fn row_allowances(&self) -> impl Iterator<Item = Allowance<'_>> {
+        let allowances = self.allowed.iter().filter_map(|entry| Allowance::parse(entry));
+        allowances.filter(|allowance| OutcomeRule::OF_ROWS.contains(&allowance.rule))
     }
 
     /// Returns the number of applications. Instance `i` runs the one with the number `i % stages`.

@@ -17,7 +17,8 @@ use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
 use stormglass_services::postgres::Postgres;
 
-use crate::checker::{CheckedRun, InconclusiveKind, WrongSink};
+use crate::checker::{CheckedRun, InconclusiveKind};
+use crate::excuses::{Drift, Findings};
 use crate::input::{self, InputRecord};
 use crate::job::{ApplicationJob, EPOCH, Executable};
 use crate::ledger::Ledger;
@@ -319,32 +320,31 @@ impl Testbed {
     pub fn run(&self, plan: &ApplicationPlan, on_line: OnLine<'_>) -> Result<CheckedRun, String> {
         let expectation = |so_far: &ApplicationOutcome| self.reference.standing(so_far);
         plan.check(&self.job, &self.reference.run.plan)?;
-        let mut run =
-            self.reference.check(self.launcher.run(&self.job, plan, &expectation, on_line)?);
-        // The real clock has advanced since the reference runs, and a row may contain the minute.
-        let may_drift = |sink: &WrongSink| !sink.difference.unexpected.is_empty();
-        if !self.job.is_repeatable()
-            && run.signatures().iter().any(|(_, finding)| finding.sink.iter().any(may_drift))
-        {
-            let later = self.launcher.run(
-                &self.job,
-                &self.reference.run.plan,
-                &|_| Standing::Unknown,
-                &|_, _, _| {},
-            )?;
-            let others = std::mem::take(&mut run.other_findings);
-            for finding in run.finding.take().into_iter().chain(others) {
-                let sink = finding.sink.as_ref().filter(|sink| may_drift(sink));
-                match sink.map(|sink| (sink.name.clone(), self.reference.drift(&sink.name, &later)))
-                {
-                    Some((sink, drift)) if later.is_complete() && !drift.is_empty() => {
-                        run.inconclusive = Some(InconclusiveKind::DependsOnTiming(sink, drift));
-                    }
-                    _ => run.add(finding),
-                }
+        let outcome = self.launcher.run(&self.job, plan, &expectation, on_line)?;
+        let mut checks = self.reference.checks(&outcome);
+        if !self.job.is_repeatable() {
+            for drift in self.drifts(&checks.findings)? {
+                checks.findings.evidence.add(drift);
             }
         }
-        Ok(run)
+        Ok(CheckedRun::decide(outcome, checks))
+    }
+
+    /// Makes another run without faults if a sink has unexpected rows: the real clock has advanced
+    /// since the reference runs, and a row may contain the minute.
+    fn drifts(&self, findings: &Findings) -> Result<Vec<Drift>, String> {
+        let wrong = findings.violations.iter().flat_map(|finding| &finding.sink);
+        let suspects = Vec::from_iter(wrong.filter(|sink| sink.has_unexpected_rows()));
+        if suspects.is_empty() {
+            return Ok(Vec::new());
+        }
+        let plan = &self.reference.run.plan;
+        let later = self.launcher.run(&self.job, plan, &|_| Standing::Unknown, &|_, _, _| {})?;
+        let drifts = suspects.into_iter().map(|sink| Drift {
+            sink: sink.name.clone(),
+            parts: self.reference.drift(&sink.name, &later),
+        });
+        Ok(drifts.filter(|drift| later.is_complete() && !drift.parts.is_empty()).collect())
     }
 
     /// Returns the smallest run that fails for the same reason, and the number of runs tried.

@@ -185,7 +185,13 @@ fn apply(
         Diagnosis::Volatile { sink, parts } => {
             outcome.assume(Assumed::Volatile { sink, parts: Vec::from_iter(parts) });
         }
-        Diagnosis::Continues { sink, cause } => outcome.assume(Assumed::OpenRows { sink, cause }),
+        Diagnosis::Continues { sink, cause, has_expired } => {
+            if has_expired {
+                warn_of_expiry(sink.clone(), format!("its rows differ, because {cause}"), outcome);
+            }
+            outcome.assume(Assumed::OpenRows { sink, cause });
+        }
+        Diagnosis::Expires { sink, effect } => warn_of_expiry(sink, effect, outcome),
         Diagnosis::Unread { sink, reason } => {
             outcome.assume(Assumed::Sink { sink, reason: Some(reason) })
         }
@@ -244,6 +250,15 @@ fn apply(
                 .findings
                 .mark_inconclusive(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
+    }
+}
+
+/// Adds the first warning that expired state changes the rows of a sink.
+fn warn_of_expiry(sink: String, effect: String, outcome: &mut RunOutcome) {
+    let sink = Name(sink);
+    let is_known = |warning: &Warning| matches!(warning, Warning::StateExpires { sink: other, .. } if *other == sink);
+    if !outcome.warnings.iter().any(is_known) {
+        outcome.warnings.push(Warning::StateExpires { sink, effect: UserText(effect) });
     }
 }
 

@@ -161,12 +161,14 @@ pub(crate) fn check_run(run: &EndedRun<'_>, outcome: &mut RunOutcome) {
 /// Warns of emissions that would crash a real Storm worker, and of tuples that were never acked.
 fn add_warnings(setup: &Setup, outcome: &mut RunOutcome) {
     for component in setup.topology.externals() {
-        let defects = journal(outcome).defects(component);
-        let notes = defects.into_iter().chain(journal(outcome).unacked(component));
-        outcome.warnings.extend(notes.map(|note| Warning::UserCode {
-            component: component_name(component),
-            note: UserText(note),
-        }));
+        for defect in journal(outcome).defects(component) {
+            let component = component_name(component);
+            outcome.warnings.push(Warning::WorkerEnds { component, cause: UserText(defect) });
+        }
+        if let Some(note) = journal(outcome).unacked(component) {
+            let component = component_name(component);
+            outcome.warnings.push(Warning::UserCode { component, note: UserText(note) });
+        }
     }
 }
 
@@ -246,7 +248,10 @@ fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Inco
         .iter()
         .filter(|entry| entry.rule == OutcomeRule::FailedTuples);
     outcome.record_outcomes.rules.extend(failed_tuples.cloned());
-    if !baseline.findings.is_empty() {
+    // This run has the warnings of the baseline, too, and they leave its rows comparable.
+    let is_harm = |found: &Violation| matches!(found.finding, Finding::Harm { .. });
+    let has_reasons = !baseline.findings.inconclusive_reasons.is_empty();
+    if has_reasons || !baseline.violations().iter().all(is_harm) {
         outcome.findings.adopt_fault_free(baseline.findings);
         return Ok(());
     }

@@ -22,7 +22,8 @@ pub(crate) struct StormSettings {
     /// Number of calls without a tuple after which a spout is taken to have no more.
     #[setting(default = 40)]
     pub idle_calls: u32,
-    /// Whether an emission that Storm 2.8.4 does not survive is an error, and not a warning.
+    /// Whether an emission that Storm 2.8.4 does not survive ends the run at once. Otherwise the
+    /// run ends with the hazard `worker-ends`.
     #[setting(default = false)]
     pub strict: bool,
 }

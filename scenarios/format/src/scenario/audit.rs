@@ -8,9 +8,9 @@ use stormglass_sim::units::Names;
 pub enum AuditScope {
     /// All keys, for inputs of up to 100,000 records. Above that, the seed samples one key in 12,
     /// unless a `NOT NULL` enforcer can drop rows of your files.
-    #[default]
     Auto,
     /// All keys, however long the input is.
+    #[default]
     All,
     /// Samples and checksums as for a long input, however short the input is.
     Sample,

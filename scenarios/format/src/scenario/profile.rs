@@ -32,6 +32,11 @@ pub enum Profile {
 const ASK_TIMEOUT: Span = Span::secs(10);
 
 impl Profile {
+    /// Whether the default of a key depends on the profile.
+    pub fn decides(key: &str) -> bool {
+        key.starts_with("cluster.") || key.starts_with("network.") || key == "checkpoint.timer"
+    }
+
     /// Adds the profile's defaults to the keys of a scenario.
     pub(super) fn add_defaults(self, keys: &mut TreeNode) {
         let mut cluster = ClusterSettings::for_profile(self);

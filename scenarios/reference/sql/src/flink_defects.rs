@@ -1,5 +1,7 @@
 //! Finds the known Flink defects that a given input can trigger, by running parts of the job.
 
+use std::cell::Cell;
+
 use stormglass_api::component::Record;
 use stormglass_api::time::BEGINNING;
 use stormglass_flink_rules::{DefectInput, FlinkDefect, TimedChange, find_defects};
@@ -20,6 +22,55 @@ const MAX_CHANGES: usize = 2_000;
 struct SteppedInput<'a> {
     job: &'a Job,
     steps: &'a [InputStep],
+}
+
+/// Stands for an input, but has no changes for a part whose changes are unknown. A test for a
+/// defect would assume the worst of those.
+struct KnownPart<'a> {
+    input: SteppedInput<'a>,
+    has_seen_all: &'a Cell<bool>,
+}
+
+/// What the rows of an input say about the defects that only some rows trigger.
+#[derive(Debug)]
+pub struct DefectsShown {
+    /// The defects that the script can have with some rows, and not without any.
+    pub depending_on_rows: Vec<FlinkDefect>,
+    /// Those defects that these rows trigger.
+    pub met: Vec<FlinkDefect>,
+    /// Whether the changes of each operator that a test asked for were known.
+    pub has_seen_all: bool,
+}
+
+/// Separates the defects that the rows in one of `orders` trigger from those that only match the
+/// shape of the script.
+pub fn defects_shown_by(script: &Script, orders: &[Vec<InputStep>]) -> DefectsShown {
+    let has_seen_all = Cell::new(true);
+    let search = |steps: &[InputStep]| {
+        let input = SteppedInput { job: &script.job, steps };
+        find_defects(script, &[Some(&KnownPart { input, has_seen_all: &has_seen_all })])
+    };
+    let of_shape = search(&[]);
+    let mut depending_on_rows = find_defects(script, &[None]);
+    let mut met = Vec::from_iter(orders.iter().flat_map(|steps| search(steps)));
+    for defects in [&mut depending_on_rows, &mut met] {
+        defects.retain(|defect| !of_shape.contains(defect));
+    }
+    DefectsShown { depending_on_rows, met, has_seen_all: has_seen_all.get() }
+}
+
+impl DefectInput for KnownPart<'_> {
+    fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
+        let changes = self.input.changes(insert, part);
+        if changes.is_none() && !self.input.steps.is_empty() {
+            self.has_seen_all.set(false);
+        }
+        Some(changes.unwrap_or_default())
+    }
+
+    fn records(&self, table: &str) -> Vec<&Record> {
+        self.input.records(table)
+    }
 }
 
 /// Returns the Flink defects that the records of `steps` can trigger.

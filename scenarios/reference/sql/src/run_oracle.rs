@@ -40,6 +40,7 @@ pub mod deviations;
 pub mod disturbances;
 pub mod on_flink;
 mod reach;
+mod result_keys;
 mod same_job;
 mod source_keys;
 

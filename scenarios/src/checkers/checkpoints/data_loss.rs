@@ -1,7 +1,6 @@
-//! Verifies that a checkpoint is declared unreadable only if faults destroyed every copy of one of
-//! its files (`restore-latest`), and that a run which is unfinished at the end of the recovery
-//! phase has a proof of permanent data loss (`progress`). A proof excuses only the loss that it
-//! names: never another checkpoint, and never a violated safety invariant.
+//! Reports each checkpoint that is declared unreadable (`restore-latest`), which only a proof that
+//! faults destroyed every copy of one of its files excuses. Also tells which proofs of data loss are
+//! sound. A proof excuses only the loss that it names.
 //!
 //! Does not verify: that the disks match a proof. `run::inspect::loss_proofs` builds each proof
 //! from the disks.
@@ -15,28 +14,51 @@ use stormglass_format::budget::{COORDINATOR_LOG, DestroyedCopy, LossProof, quoru
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::time::Instant;
+use stormglass_verdict::evidence::Evidence;
+use stormglass_verdict::excuse::{Effect, Excuse};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation, Witness};
-use stormglass_verdict::pending::UnfinishedRun;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
+
+pub(crate) const CHECKPOINT_DESTROYED: Excuse = Excuse {
+    name: "checkpoint-destroyed",
+    covers: &[Invariant::RestoreLatest],
+    rule: "A job falls back to an older checkpoint if a file of the newest has no intact copy. This \
+           covers only that checkpoint. Its records count under `destroyed-checkpoint`.",
+    effect: Effect::Permitted(|violation, findings| match violation.finding {
+        Finding::CheckpointReadable { checkpoint } => {
+            proof_for(&findings.evidence, checkpoint, violation.at).is_some()
+        }
+        _ => false,
+    }),
+};
+
+/// Returns a proof that a file of a checkpoint had lost all its copies by the time `at`.
+fn proof_for(evidence: &Evidence, wanted: CheckpointId, at: Instant) -> Option<&LossProof> {
+    evidence.all().find(|proof| match proof {
+        LossProof::Checkpoint { checkpoint, copies, .. } => {
+            *checkpoint == wanted.0 && copies.iter().all(|copy| copy.at <= at)
+        }
+        _ => false,
+    })
+}
 
 /// Matches checkpoints that were declared unreadable with proofs of data loss.
 #[derive(Clone, Debug)]
 pub(crate) struct LossProofs {
     coordinators: Vec<NodeId>,
     stores: Vec<NodeId>,
-    sink_system: NodeId,
     /// The sink system and the services that sinks write to, each with the path of its log.
     output_logs: Vec<(NodeId, String)>,
-    /// Whether a fault that destroys durable data has been injected.
-    data_destroyed: bool,
+    /// Without that, the barrier checker reports an unreadable checkpoint at once.
+    is_store_damaged: bool,
     /// Number of voters in each membership that any replica has used.
     voter_counts: SortedSet<usize>,
     unreadable: Vec<(CheckpointId, Witness)>,
     /// The common start of the paths of each partition in which a source has met a bad copy.
     flawed_inputs: SortedSet<String>,
-    proofs: Vec<LossProof>,
 }
 
 impl Checker for LossProofs {
@@ -56,17 +78,15 @@ impl Checker for LossProofs {
             voter_counts: SortedSet::from_iter([coordinators.len()]),
             coordinators,
             stores: run.stores.clone(),
-            sink_system: run.sink_system,
             output_logs,
-            data_destroyed: false,
+            is_store_damaged: false,
             unreadable: Vec::new(),
             flawed_inputs: SortedSet::new(),
-            proofs: Vec::new(),
         }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.data_destroyed = effects.data_destroyed;
+        self.is_store_damaged = effects.is_store_damaged;
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -78,7 +98,7 @@ impl Checker for LossProofs {
             Observation::Files(FileEvent::InputFlawed { partition, .. }) => {
                 self.flawed_inputs.insert(format!("{INPUT_DIR}{}-", partition.0));
             }
-            Observation::CheckpointUnreadable { checkpoint } if self.data_destroyed => {
+            Observation::CheckpointUnreadable { checkpoint } if self.is_store_damaged => {
                 self.unreadable.push((checkpoint, **event));
             }
             _ => {}
@@ -87,21 +107,14 @@ impl Checker for LossProofs {
 
     fn finish(&mut self, findings: &mut Findings) {
         for (checkpoint, seen) in &self.unreadable {
-            if self.for_checkpoint(*checkpoint, *seen).is_none() {
-                let finding = Finding::CheckpointReadable { checkpoint: *checkpoint };
-                let (subject, events) = (Subject::COORDINATOR, vec![*seen]);
-                findings.raise(Violation { subject, finding, at: seen.at, events });
-            }
+            let finding = Finding::CheckpointReadable { checkpoint: *checkpoint };
+            let subject = Subject::COORDINATOR;
+            findings.raise(Violation { subject, finding, at: seen.at, events: vec![*seen] });
         }
     }
 }
 
 impl LossProofs {
-    /// Adds a proof, which must be sound.
-    pub(crate) fn accept(&mut self, proof: LossProof) {
-        self.proofs.push(proof);
-    }
-
     /// Whether the destroyed files that a proof lists imply the loss that it claims.
     pub(crate) fn is_sound(&self, proof: &LossProof) -> bool {
         let LossProofs { coordinators, stores, output_logs, .. } = self;
@@ -132,37 +145,9 @@ impl LossProofs {
         }
     }
 
-    /// Returns a proof that a file of this checkpoint had lost all its copies by the time the
-    /// checkpoint was `declared` unreadable.
-    fn for_checkpoint(&self, wanted: CheckpointId, declared: Witness) -> Option<&LossProof> {
-        self.proofs.iter().find(|proof| match proof {
-            LossProof::Checkpoint { checkpoint, copies, .. } => {
-                *checkpoint == wanted.0 && copies.iter().all(|copy| copy.at <= declared.at)
-            }
-            _ => false,
-        })
-    }
-
-    /// Returns the proof that a run cannot finish: a quorum or an input file was destroyed, or the
-    /// only log of a process that takes outputs and now keeps exiting.
-    pub(crate) fn for_unfinished_run(&self, unfinished: &UnfinishedRun) -> Option<&LossProof> {
-        let keeps_exiting = |node: NodeId| {
-            unfinished.crash_loop.is_some_and(|failing| match failing.role {
-                Role::SinkSystem => node == self.sink_system,
-                _ => failing.node == Some(node),
-            })
-        };
-        self.proofs.iter().find(|proof| match proof {
-            LossProof::Quorum { .. } | LossProof::Core { .. } | LossProof::Input { .. } => true,
-            LossProof::Outputs { log } => keeps_exiting(log.node),
-            _ => false,
-        })
-    }
-
     /// Returns the proofs for the checkpoints that were declared unreadable.
-    pub(crate) fn for_checkpoints(&self) -> Vec<LossProof> {
-        let proofs =
-            self.unreadable.iter().filter_map(|(id, seen)| self.for_checkpoint(*id, *seen));
-        proofs.cloned().collect()
+    pub(crate) fn for_checkpoints(&self, evidence: &Evidence) -> Vec<LossProof> {
+        let unreadable = self.unreadable.iter();
+        unreadable.filter_map(|(id, seen)| proof_for(evidence, *id, seen.at)).cloned().collect()
     }
 }

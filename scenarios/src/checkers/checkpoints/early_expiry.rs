@@ -11,12 +11,13 @@ use stormglass_sim::time::Span;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{Checker, ClockRates, FaultEffects, RunDescription};
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyExpiryChecker {
     timeout: Span,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     triggers: SortedMap<CheckpointId, Witness>,
 }
 
@@ -29,11 +30,11 @@ impl Checker for EarlyExpiryChecker {
             true => run.scenario.checkpoint.timeout,
             false => run.scenario.acking.message_timeout,
         };
-        EarlyExpiryChecker { timeout, clocks: ClockRates::new(run), triggers: SortedMap::new() }
+        EarlyExpiryChecker { timeout, deadlines: Deadlines::new(run), triggers: SortedMap::new() }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -48,7 +49,7 @@ impl Checker for EarlyExpiryChecker {
                 let (waited, timeout) = (event.at.since(trigger.at), self.timeout);
                 if reason == AbortReason::Expired
                     && trigger.node == event.node
-                    && waited < self.clocks.shortest(timeout)
+                    && waited < self.deadlines.shortest(timeout)
                 {
                     let finding = ClusterFinding::ExpiredEarly { checkpoint, waited, timeout };
                     event.report(Subject::COORDINATOR, finding.for_process(event.node), [trigger]);

@@ -30,9 +30,8 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::tolerated_failures::is_failure;
-use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
-};
+use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 use crate::checkers::serving_leader::ServingLeader;
 
 /// Allowed delay of a timer.
@@ -44,7 +43,7 @@ pub(crate) struct ScheduleChecker {
     settings: CheckpointSettings,
     /// If checkpoints are off: the duration of the input, within which none may begin.
     off_for: Option<Span>,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     leader: ServingLeader,
     current: Schedule,
     /// Whether the leader knows of a source that reads the initial backlog.
@@ -90,7 +89,7 @@ impl Checker for ScheduleChecker {
                 ..run.scenario.checkpoint
             },
             off_for: run.scenario.checkpoint.are_off().then(|| records::duration(&run.log)),
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             leader: ServingLeader::default(),
             current: Schedule::default(),
             has_backlog: false,
@@ -99,7 +98,7 @@ impl Checker for ScheduleChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
@@ -163,7 +162,7 @@ impl Checker for ScheduleChecker {
         let CheckpointSettings { timeout, min_pause, adaptive, interval, .. } = self.settings;
         let has_passed = |span: Span, since: Instant| {
             let waited = snapshot.now.since(since.max(snapshot.healthy_since(leader)));
-            waited > self.clocks.longest(span) + SLACK
+            waited > self.deadlines.longest(span) + SLACK
         };
         if let Some((&checkpoint, oldest)) = self.current.pending.iter().next()
             && has_passed(timeout, oldest.trigger.at)
@@ -240,11 +239,11 @@ impl ScheduleChecker {
             let (waited, setting) = (now.since(Instant::ZERO), Name("checkpoint.interval".into()));
             let early = ClusterFinding::TriggeredEarly { checkpoint, waited, setting, least };
             // A database runs its statements by its own clock.
-            return (waited < self.clocks.shortest(least)).then_some(early);
+            return (waited < self.deadlines.shortest(least)).then_some(early);
         }
         let check_wait = |setting: &str, least: Span, since: Option<Witness>| {
             let waited = now.since(since?.at);
-            (waited < self.clocks.shortest(least)).then(|| ClusterFinding::TriggeredEarly {
+            (waited < self.deadlines.shortest(least)).then(|| ClusterFinding::TriggeredEarly {
                 checkpoint,
                 waited,
                 setting: Name(setting.into()),

@@ -23,9 +23,8 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use crate::checkers::checker::{
     AckerStatus, Checker, ClusterSnapshot, FaultEffects, LeakedMemory, RunDescription, UploadStatus,
 };
+use crate::checkers::deadlines::Deadlines;
 
-/// Allowed delay of a periodic timer.
-const SLACK: Span = Span::secs(1);
 /// Number of ticks, one per message timeout, after which an acker must have dropped a tree.
 const TREE_TICKS: u64 = 3;
 
@@ -35,7 +34,7 @@ pub(crate) struct MemoryChecker {
     /// Time after which an object store must have removed an abandoned upload: twice the timeout,
     /// because the store scans once per timeout.
     upload_lifetime: Span,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     /// Time since which each upload has received no new part.
     uploads: SortedMap<UploadStatus, Instant>,
     /// Start time of the current generation, if it is running. Its timers started then.
@@ -99,13 +98,13 @@ impl Checker for MemoryChecker {
         MemoryChecker {
             message_timeout: run.scenario.acking.message_timeout,
             upload_lifetime,
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             ..Default::default()
         }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clock_ppm = effects.clock_ppm;
+        self.deadlines.on_fault(effects);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -133,11 +132,6 @@ impl Checker for MemoryChecker {
 }
 
 impl MemoryChecker {
-    /// Returns the true time that the slowest clock needs to measure `span`, plus slack.
-    fn upper_bound(&self, span: Span) -> Span {
-        span.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000) + SLACK
-    }
-
     /// Reports uploads that have received no part for too long.
     fn check_uploads(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let before = std::mem::take(&mut self.uploads);
@@ -146,7 +140,7 @@ impl MemoryChecker {
             self.uploads.insert(*upload, since);
             let (store, file, _, parts, _) = *upload;
             let waited = snapshot.now.since(since.max(snapshot.healthy_since(store)));
-            if waited > self.upper_bound(self.upload_lifetime) {
+            if waited > self.deadlines.overdue_after(self.upload_lifetime) {
                 let FileId::Snapshot { checkpoint, task, .. } = file else { continue };
                 let parts = parts.into();
                 let finding = ClusterFinding::UploadKept { parts, checkpoint, task, waited };
@@ -164,8 +158,8 @@ impl MemoryChecker {
     ) {
         let AckerStatus { task, node, trees, records_read, .. } = *acker;
         let now = snapshot.now;
-        let period = self.upper_bound(self.message_timeout);
-        let lifetime = self.upper_bound(self.message_timeout * TREE_TICKS);
+        let period = self.deadlines.overdue_after(self.message_timeout);
+        let lifetime = self.deadlines.overdue_after(self.message_timeout * TREE_TICKS);
         let healthy_since = snapshot.healthy_since(node).max(self.running_since.unwrap_or(now));
         let history = self.ackers.entry(task).or_default();
         history.add(acker, now, healthy_since, period);

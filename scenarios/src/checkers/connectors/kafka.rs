@@ -2,7 +2,7 @@
 //! has all committed records (`committed-records`).
 //!
 //! After the faults, each partition gets a leader and all replicas return to the in-sync set
-//! (`service-rules`), unless data was destroyed. So the data of a broker that was down is checked.
+//! (`service-rules`). So the data of a broker that was down is checked.
 //!
 //! A sink without `acks=all` takes its outputs as written before they are visible. The recovery
 //! checkers verify these writes, and this one that they become visible in the end (`no-loss`).
@@ -23,17 +23,32 @@ use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_verdict::excuse::{Effect, Excuse};
 use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
-    Checker, ClusterSnapshot, FaultEffects, ReplicaStatus, RunDescription, ServiceAddresses,
+    Checker, ClusterSnapshot, ReplicaStatus, RunDescription, ServiceAddresses,
 };
 use crate::checkers::succession::Succession;
+use crate::excuses::damage::is_service_damaged;
 
 const BROKER: Subject = Subject::Role(Role::Broker);
 /// Time without faults and commits in which all replicas of a partition must get in sync.
 const RESYNC_TIME: Span = Span::secs(30);
+
+pub(crate) const BROKER_DISK_DAMAGED: Excuse = Excuse {
+    name: "broker-disk-damaged",
+    covers: &[Invariant::ServiceRules],
+    rule: "A Kafka broker whose log is damaged does not return to the in-sync set. This covers \
+           only that return, in the same Kafka cluster.",
+    effect: Effect::Permitted(|violation, findings| match violation.finding {
+        Finding::Cluster { process, what: ClusterFinding::UnderReplicated { .. } } => {
+            is_service_damaged(findings, process, violation.at)
+        }
+        _ => false,
+    }),
+};
 
 /// Checker of partition leadership and replication among the brokers.
 #[derive(Clone, Debug)]
@@ -43,9 +58,10 @@ pub(crate) struct BrokerChecker {
     /// Newest epoch of each partition, and its leader.
     leaders: SortedMap<Partition, (u32, NodeId)>,
     services: ServiceAddresses,
-    is_data_destroyed: bool,
     /// Time since which each partition has lacked a replica in every snapshot.
     incomplete_since: SortedMap<Partition, Instant>,
+    /// The partitions that have lacked one for too long. The run no longer waits for them.
+    overdue: BTreeSet<Partition>,
     awaits_brokers: bool,
     dataflow: Arc<Dataflow>,
     may_lose: bool,
@@ -131,14 +147,15 @@ impl BrokerChecker {
         let mut nodes = self.services.0.iter().flatten();
         self.has_had_faults |= nodes.any(|node| snapshot.stable_since_of(*node) > Instant::ZERO);
         let earlier = std::mem::take(&mut self.incomplete_since);
-        if self.is_data_destroyed || !snapshot.is_stable() {
+        if !snapshot.is_stable() {
             return;
         }
         for (&partition, &(epoch, leader)) in self.leaders.iter() {
             let replicas = snapshot.in_sync.iter().filter(|replica| replica.partition == partition);
             let in_sync = replicas.filter(|replica| replica.epoch >= epoch).count() as u64;
             let brokers = self.services.0.iter().find(|brokers| brokers.contains(&leader));
-            if brokers.is_none_or(|brokers| in_sync == brokers.len() as u64) {
+            let is_complete = brokers.is_none_or(|brokers| in_sync == brokers.len() as u64);
+            if is_complete || self.overdue.contains(&partition) {
                 continue;
             }
             let since = earlier.get(&partition).copied().unwrap_or(snapshot.now);
@@ -146,6 +163,7 @@ impl BrokerChecker {
             let committed_at = self.committed.get(&partition).map_or(since, |(_, last)| last.at);
             let waited = snapshot.now.since(since.max(committed_at).max(snapshot.stable_since));
             if waited >= RESYNC_TIME {
+                self.overdue.insert(partition);
                 let finding = ClusterFinding::UnderReplicated { partition, in_sync, waited };
                 findings.report(BROKER, finding.for_process(leader), []);
             }
@@ -161,8 +179,8 @@ impl Checker for BrokerChecker {
             committed: SortedMap::new(),
             leaders: SortedMap::new(),
             services: run.services.clone(),
-            is_data_destroyed: false,
             incomplete_since: SortedMap::new(),
+            overdue: BTreeSet::new(),
             awaits_brokers: false,
             dataflow: Arc::clone(&run.dataflow),
             may_lose: run.scenario.guarantee == Guarantee::AtMostOnce,
@@ -170,10 +188,6 @@ impl Checker for BrokerChecker {
             visible: BTreeSet::new(),
             acknowledged: BTreeSet::new(),
         }
-    }
-
-    fn on_fault(&mut self, effects: &FaultEffects) {
-        self.is_data_destroyed = effects.data_destroyed;
     }
 
     fn succeed(&mut self, old: Self, _: &Succession) {

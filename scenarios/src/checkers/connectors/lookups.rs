@@ -5,7 +5,7 @@
 //!   written.
 //! * `replicas-agree`: after some time without faults, each replica of a distributed table has all
 //!   acknowledged writes. It never has a value that was not written. An acknowledged write is
-//!   on as many disks as its consistency level needs, unless data was destroyed.
+//!   on as many disks as its consistency level needs.
 //!
 //! The last write is the one with the highest timestamp. With timestamps from clocks, it can
 //! overwrite writes that happened later; such a table allows that. The sink checkers verify that
@@ -33,14 +33,27 @@ use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
+use stormglass_verdict::excuse::{Effect, Excuse};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::cassandra_sink::output_number;
-use crate::checkers::checker::{
-    Checker, ClusterSnapshot, FaultEffects, RunDescription, ServiceAddresses,
-};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 use crate::checkers::succession::{Renumbering, Succession};
+use crate::excuses::damage::is_service_damaged;
+
+pub(crate) const REPLICA_DISK_DAMAGED: Excuse = Excuse {
+    name: "replica-disk-damaged",
+    covers: &[Invariant::ReplicasAgree],
+    rule: "A node of Cassandra that has lost data lacks it until a repair. This covers only the \
+           number of copies, in the same table service.",
+    effect: Effect::Permitted(|violation, findings| match violation.finding {
+        Finding::Cluster { process, what: ClusterFinding::TooFewCopies { .. } } => {
+            is_service_damaged(findings, process, violation.at)
+        }
+        _ => false,
+    }),
+};
 
 /// Checker of `acknowledged-rows` and `replicas-agree`.
 #[derive(Clone, Debug)]
@@ -63,7 +76,6 @@ pub(crate) struct TableChecker {
     pending_lookups: BTreeMap<(NodeId, u32), Option<i64>>,
     /// Rows with an acknowledgement since the last snapshot.
     newly_acknowledged: BTreeSet<RowKey>,
-    is_data_destroyed: bool,
 }
 
 /// The guarantees of a component's table.
@@ -155,12 +167,7 @@ impl Checker for TableChecker {
             conditional: BTreeSet::new(),
             pending_lookups: BTreeMap::new(),
             newly_acknowledged: BTreeSet::new(),
-            is_data_destroyed: false,
         }
-    }
-
-    fn on_fault(&mut self, effects: &FaultEffects) {
-        self.is_data_destroyed = effects.data_destroyed;
     }
 
     fn succeed(&mut self, old: Self, start: &Succession) {
@@ -228,9 +235,8 @@ impl Checker for TableChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let rows = std::mem::take(&mut self.newly_acknowledged);
-        if !self.is_data_destroyed {
-            rows.into_iter().for_each(|row| self.check_copies(row, snapshot, findings));
+        for row in std::mem::take(&mut self.newly_acknowledged) {
+            self.check_copies(row, snapshot, findings);
         }
         let value_fingerprint = |cell: &StoredCell| cell.value.as_deref().map_or(0, fingerprint);
         // Each replica must have caught up with the acknowledged writes, and hold no unknown value.

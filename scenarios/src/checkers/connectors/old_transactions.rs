@@ -2,8 +2,8 @@
 //! generations prepared: in a database, in hidden files or in a table's data files
 //! (`service-rules`).
 //!
-//! Nothing is guaranteed about a zombie's later writes, or after data was destroyed. Kafka's
-//! transactions have a timeout, so `reference_runs::timeouts` checks those.
+//! Nothing is guaranteed about a zombie's later writes. Kafka's transactions have a timeout, so
+//! `reference_runs::timeouts` checks those.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,11 +17,26 @@ use stormglass_connectors::table_format::TableFormatSettings;
 use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::finding::{ClusterFinding, Invariant, Witness};
+use stormglass_verdict::excuse::{Effect, Excuse};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::checker::{Checker, RunDescription};
 use crate::checkers::succession::{Renumbering, Succession};
+use crate::excuses::damage::is_service_damaged;
+
+pub(crate) const TRANSACTION_LOG_DAMAGED: Excuse = Excuse {
+    name: "transaction-log-damaged",
+    covers: &[Invariant::ServiceRules],
+    rule: "A sink cannot end a prepared transaction that its service has forgotten. This covers \
+           only transactions in the service whose disk was damaged.",
+    effect: Effect::Permitted(|violation, findings| match violation.finding {
+        Finding::Cluster { process, what: ClusterFinding::TransactionLeft { .. } } => {
+            is_service_damaged(findings, process, violation.at)
+        }
+        _ => false,
+    }),
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct OldTransactionChecker {
@@ -30,7 +45,6 @@ pub(crate) struct OldTransactionChecker {
     prepared: BTreeMap<(TaskId, Generation, CheckpointId), Witness>,
     /// Time at which the coordinators decided to start each generation.
     granted_at: SortedMap<Generation, Instant>,
-    is_data_destroyed: bool,
 }
 
 impl OldTransactionChecker {
@@ -67,12 +81,7 @@ impl Checker for OldTransactionChecker {
             dataflow: Arc::clone(&run.dataflow),
             prepared: BTreeMap::new(),
             granted_at: SortedMap::new(),
-            is_data_destroyed: false,
         }
-    }
-
-    fn on_fault(&mut self, effects: &FaultEffects) {
-        self.is_data_destroyed = effects.data_destroyed;
     }
 
     fn succeed(&mut self, old: Self, start: &Succession) {
@@ -106,7 +115,7 @@ impl Checker for OldTransactionChecker {
             } => {
                 self.prepared.remove(&(task, generation, checkpoint));
             }
-            Observation::Restored { task, generation, .. } if !self.is_data_destroyed => {
+            Observation::Restored { task, generation, .. } => {
                 self.on_restored(task, generation, event);
             }
             _ => {}

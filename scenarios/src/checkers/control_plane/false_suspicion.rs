@@ -18,13 +18,14 @@ use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject, W
 use stormglass_verdict::report::CheckedEvent;
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SuspicionChecker {
     /// Minimum time from a heartbeat to a suspicion: the timeout of a fixed detector, or the
     /// heartbeat interval of an adaptive one.
     min_silence: Span,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     /// Last heartbeat received, by coordinator and worker.
     last_heartbeats: SortedMap<(NodeId, NodeId), Witness>,
     deploy_timeout: Span,
@@ -44,14 +45,14 @@ impl Checker for SuspicionChecker {
         };
         SuspicionChecker {
             min_silence,
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             deploy_timeout: cluster.deploy_timeout,
             ..Default::default()
         }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clock_ppm = effects.clock_ppm;
+        self.deadlines.on_fault(effects);
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -74,7 +75,7 @@ impl Checker for SuspicionChecker {
             Observation::Suspected { node, reason: Suspicion::DeployTimeout } => {
                 let Some(&heard) = self.restoring.get(&node) else { return };
                 let (silence, timeout) = (event.at.since(heard.at), self.deploy_timeout);
-                if is_early(silence, timeout, self.clock_ppm) {
+                if silence < self.deadlines.shortest(timeout) {
                     let finding = ClusterFinding::SuspectedWhileRestoring { silence, timeout };
                     event.report(Subject::COORDINATOR, finding.for_process(node), [heard]);
                 }
@@ -84,18 +85,11 @@ impl Checker for SuspicionChecker {
     }
 }
 
-/// Whether `waited` is shorter than `timeout` even on a clock that runs fast by `clock_ppm`.
-pub(crate) fn is_early(waited: Span, timeout: Span, clock_ppm: u32) -> bool {
-    // Each of the two clock readings is truncated to whole nanoseconds.
-    let max_measured = u128::from(waited.as_nanos() + 2) * (1_000_000 + u128::from(clock_ppm));
-    max_measured < u128::from(timeout.as_nanos()) * 1_000_000
-}
-
 impl SuspicionChecker {
     fn on_heartbeat_timeout(&self, node: NodeId, event: &mut CheckedEvent<'_>) {
         let Some(&heartbeat) = self.last_heartbeats.get(&(event.node, node)) else { return };
         let silence = event.at.since(heartbeat.at);
-        if is_early(silence, self.min_silence, self.clock_ppm) {
+        if silence < self.deadlines.shortest(self.min_silence) {
             let (by, timeout) = (event.node, self.min_silence);
             let finding = Finding::SuspectedEarly { by, worker: node, silence, timeout };
             event.report(Subject::COORDINATOR, finding, [heartbeat]);

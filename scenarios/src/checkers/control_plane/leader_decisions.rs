@@ -16,13 +16,14 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
-use crate::checkers::checker::{Checker, ClockRates, FaultEffects, RunDescription};
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug)]
 pub(crate) struct DecisionChecker {
     /// Time that a new leader gives its workers at least.
     min_wait: Span,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     generation: Generation,
     /// The incarnation of each worker to which `generation` was granted.
     granted: SortedMap<NodeId, u32>,
@@ -43,7 +44,7 @@ impl Checker for DecisionChecker {
         let cluster = &run.scenario.cluster;
         DecisionChecker {
             min_wait: cluster.heartbeat_interval.min(cluster.heartbeat_timeout),
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             generation: Generation(0),
             granted: SortedMap::new(),
             started: SortedMap::new(),
@@ -54,7 +55,7 @@ impl Checker for DecisionChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
@@ -108,7 +109,7 @@ impl DecisionChecker {
     fn may_count_failure(&self, now: Instant) -> bool {
         let is_replaced = |(worker, granted)| self.started.get(worker) != Some(granted);
         // A later leader can commit the decision of an earlier one.
-        let has_waited = |at: &Instant| now.since(*at) >= self.clocks.shortest(self.min_wait);
+        let has_waited = |at: &Instant| now.since(*at) >= self.deadlines.shortest(self.min_wait);
         self.has_failed
             || self.granted.iter().any(is_replaced)
             || self.elected_at.values().any(has_waited)

@@ -16,18 +16,16 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, LeaderStatus, RunDescription,
+    Checker, ClusterSnapshot, FaultEffects, Frequent, LeaderStatus, RunDescription,
 };
-
-/// Allowance for in-flight messages and a busy coordinator.
-const SLACK: Span = Span::secs(1);
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderWaitChecker {
     /// Time in which a worker is told of the leader, and connects to it.
     registration_time: Span,
     deploy_timeout: Span,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     /// The last heartbeat of each worker since the last snapshot.
     heard_at: SortedMap<NodeId, Instant>,
     /// Time of the first heartbeat of each worker that is not registered.
@@ -50,9 +48,9 @@ impl Checker for LeaderWaitChecker {
         }
         let round = cluster.heartbeat_interval + run.scenario.network.latency.max * 4;
         LeaderWaitChecker {
-            registration_time: cluster.standby_time() + held + round * 3 + SLACK,
+            registration_time: cluster.standby_time() + held + round * 3 + Deadlines::SLACK,
             deploy_timeout: cluster.deploy_timeout,
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             heard_at: SortedMap::new(),
             unregistered_since: SortedMap::new(),
             deploying_since: None,
@@ -61,7 +59,7 @@ impl Checker for LeaderWaitChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -86,7 +84,8 @@ impl Checker for LeaderWaitChecker {
     }
 
     fn has_open_deadline(&self, snapshot: &ClusterSnapshot<'_>) -> bool {
-        let is_open = |since: &Instant| snapshot.now <= self.deadline(*since) + SLACK * 2;
+        let is_open =
+            |since: &Instant| snapshot.now <= self.deadline(*since) + Deadlines::SLACK * 2;
         snapshot.is_stable() && self.unregistered_since.values().any(is_open)
     }
 
@@ -104,7 +103,7 @@ impl Checker for LeaderWaitChecker {
 
 impl LeaderWaitChecker {
     fn deadline(&self, unregistered_since: Instant) -> Instant {
-        unregistered_since + self.clocks.longest(self.registration_time)
+        unregistered_since + self.deadlines.longest(self.registration_time)
     }
 
     fn check_registrations(
@@ -140,7 +139,7 @@ impl LeaderWaitChecker {
         }
         let since = *self.deploying_since.get_or_insert(snapshot.now);
         let waited = snapshot.now.since(since.max(snapshot.healthy_since(leader.node)));
-        if waited > self.clocks.longest(self.deploy_timeout) + SLACK {
+        if waited > self.deadlines.overdue_after(self.deploy_timeout) {
             let finding =
                 ClusterFinding::DeploymentNotExpired { waited, timeout: self.deploy_timeout };
             findings.report(Subject::COORDINATOR, finding.for_process(leader.node), []);

@@ -18,9 +18,7 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
-
-/// Allowance for in-flight messages and a busy coordinator.
-const SLACK: Span = Span::secs(1);
+use crate::checkers::deadlines::Deadlines;
 
 /// Tracks the heartbeats of the newest generation's workers at the leading coordinator.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +33,7 @@ pub(crate) struct DetectionChecker {
     intervals: SortedMap<NodeId, (Instant, Span)>,
     /// Time for which a new leader may be a standby, or lack a worker that replaces a silent one.
     takeover_time: Span,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     leader: Option<NodeId>,
     generation: Generation,
     /// Whether an earlier leader granted the generation. A new leader first waits for the workers.
@@ -78,15 +76,15 @@ impl Checker for DetectionChecker {
             timeout: cluster.heartbeat_timeout,
             heartbeat_interval: cluster.heartbeat_interval,
             deviations: (cluster.detector == DetectorKind::Phi).then_some(deviations),
-            slack: cluster.monitor_interval * 2 + SLACK,
+            slack: cluster.monitor_interval * 2 + Deadlines::SLACK,
             takeover_time: cluster.standby_time() + cluster.restart_delay,
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             ..Default::default()
         }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clock_ppm = effects.clock_ppm;
+        self.deadlines.on_fault(effects);
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -133,9 +131,7 @@ impl Checker for DetectionChecker {
             if self.is_inherited {
                 allowed = allowed.max(self.timeout + self.slack) * 2 + self.takeover_time;
             }
-            // Allow for a leader clock that runs slow.
-            let allowed = allowed.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
-            snapshot.now.since(last.at.max(healthy_since)) > allowed
+            snapshot.now.since(last.at.max(healthy_since)) > self.deadlines.longest(allowed)
         });
         if let Some((&worker, &last)) = silent {
             let (silence, generation) = (snapshot.now.since(last.at), self.generation);

@@ -3,7 +3,7 @@
 //! another kind of failure.
 //!
 //! Does not verify: the cause of a timeout, or of a failed task, sink or channel. Load, settings
-//! and user code can be one. So can destroyed data, or a network that loses or limits packets.
+//! and user code can be one.
 //!
 //! A *grant* is the coordinators' decision to start a new generation.
 
@@ -11,21 +11,36 @@ use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::excuse::{Effect, Excuse};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
+use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
+
+/// The scenario's network loses packets, or limits the bandwidth of workers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LossyNetwork;
+
+pub(crate) const LOSSY_NETWORK: Excuse = Excuse {
+    name: "lossy-network",
+    covers: &[Invariant::NoNeedlessRestart],
+    rule: "On a network that loses or limits packets, TCP can give up at any time. This covers \
+           only the lost connection on which a job exhausts its restart strategy.",
+    effect: Effect::Permitted(|violation, findings| match violation.finding {
+        Finding::Cluster { what: ClusterFinding::FailedInVain { .. }, .. } => {
+            findings.evidence.has::<LossyNetwork>()
+        }
+        _ => false,
+    }),
 };
 
 #[derive(Clone, Debug)]
 pub(crate) struct PermanentFailureChecker {
     /// Time until a dead connection is noticed, and the slot of its worker is released.
     settling_time: Span,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     had_fault: bool,
-    /// Whether destroyed data, or a lossy or slow network, can fail the job at any time.
-    has_permanent_cause: bool,
     /// Whether a sink or a channel has failed since the last grant.
     are_tasks_disconnected: bool,
     /// Time of the last observation that explains a failure.
@@ -46,9 +61,8 @@ impl Checker for PermanentFailureChecker {
                 + network.tcp_timeout
                 + cluster.heartbeat_timeout
                 + cluster.peer_report_delay,
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             had_fault: false,
-            has_permanent_cause: network.loss.0 > 0 || network.worker_bandwidth.is_some(),
             are_tasks_disconnected: false,
             last_cause: None,
             lost_connection: None,
@@ -57,9 +71,8 @@ impl Checker for PermanentFailureChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
         self.had_fault = true;
-        self.has_permanent_cause |= effects.data_destroyed;
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
@@ -102,13 +115,12 @@ impl Checker for PermanentFailureChecker {
 }
 
 impl PermanentFailureChecker {
-    /// Whether a connection that was lost at `failed_at` has a legitimate cause: a permanent one, a
-    /// fault that had not healed yet, or a fault or other failure within `settling_time` before.
+    /// Whether a connection that was lost at `failed_at` has a cause: a fault that had not healed
+    /// yet, or a fault or other failure within `settling_time` before.
     fn is_explained(&self, failed_at: Instant, healthy_since: Instant) -> bool {
         let is_recent =
-            |cause: Instant| failed_at.since(cause) <= self.clocks.longest(self.settling_time);
-        self.has_permanent_cause
-            || failed_at <= healthy_since
+            |cause: Instant| failed_at.since(cause) <= self.deadlines.longest(self.settling_time);
+        failed_at <= healthy_since
             || self.had_fault && is_recent(healthy_since)
             || self.last_cause.is_some_and(is_recent)
     }

@@ -19,18 +19,15 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::false_suspicion::is_early;
 use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
-
-/// Allowance for a heartbeat in flight and a busy worker.
-const SLACK: Span = Span::secs(1);
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ProfileChecker {
     cluster: ClusterSettings,
     /// Whether an operator can ask for fewer workers.
     has_operations: bool,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     /// The last election of a leader.
     election: Option<Witness>,
     /// Workers that have started tasks, and have not followed a leader since that election.
@@ -66,7 +63,7 @@ impl Checker for ProfileChecker {
         ProfileChecker {
             cluster: run.scenario.cluster.clone(),
             has_operations: !run.rebalance_times.is_empty(),
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             election: None,
             orphans: SortedSet::new(),
             started: SortedSet::new(),
@@ -84,7 +81,7 @@ impl Checker for ProfileChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clock_ppm = effects.clock_ppm;
+        self.deadlines.on_fault(effects);
     }
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
@@ -128,7 +125,7 @@ impl Checker for ProfileChecker {
                 // A decision that was under way when Nimbus failed still takes effect.
                 if let Some((down, duration)) = self.nimbus_down
                     && has_moved
-                    && event.at.since(down.at) > SLACK
+                    && event.at.since(down.at) > Deadlines::SLACK
                 {
                     self.check_wait(Some(down), duration, "moved a task", event);
                 }
@@ -143,9 +140,11 @@ impl Checker for ProfileChecker {
             return;
         };
         let timeout = self.cluster.heartbeat_timeout;
-        let allowed = timeout.scale(1_000_000 + 2 * u64::from(self.clock_ppm), 1_000_000) + SLACK;
+        let allowed = self.deadlines.overdue_after(timeout);
         // A deposed leader that is cut off from the others may answer until it notices.
-        let since = |worker| -> Instant { election.at.max(snapshot.healthy_since(worker)) + SLACK };
+        let since = |worker| -> Instant {
+            election.at.max(snapshot.healthy_since(worker)) + Deadlines::SLACK
+        };
         if let Some(&worker) =
             self.orphans.iter().find(|worker| snapshot.now > since(**worker) + allowed)
         {
@@ -190,7 +189,7 @@ impl ProfileChecker {
     ) {
         let Some(start) = start else { return };
         let waited = event.at.since(start.at);
-        if is_early(waited, least, self.clock_ppm) {
+        if waited < self.deadlines.shortest(least) {
             let action = Name(action.into());
             let finding = ClusterFinding::ActedEarly { action, waited, least };
             event.report(Subject::COORDINATOR, finding.for_process(event.node), [start]);

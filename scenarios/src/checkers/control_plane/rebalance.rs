@@ -24,15 +24,14 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, RunDescription,
-};
+use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 #[derive(Clone, Debug)]
 pub(crate) struct RebalanceChecker {
     topology: Arc<Topology>,
     may_have_copies: bool,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     max_wait: Span,
     /// Number of checkpoints that may complete after the wait.
     max_completions: u32,
@@ -69,7 +68,7 @@ impl Checker for RebalanceChecker {
         RebalanceChecker {
             topology: Arc::clone(&run.dataflow.topology),
             may_have_copies: RecoveryMechanism::engine_config(&run.scenario).copies() > 1,
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             // Twice, because the leader may first begin and drop a rebalance of its own.
             max_wait: (cluster.worker_start_timeout + cluster.monitor_interval) * 2,
             max_completions: u32::from(checkpoint.max_concurrent) * 2,
@@ -81,7 +80,7 @@ impl Checker for RebalanceChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
@@ -131,7 +130,7 @@ impl Checker for RebalanceChecker {
             let since = *outdated.running_at.get_or_insert(snapshot.now);
             let waited =
                 snapshot.now.since(since.max(snapshot.stable_since).max(snapshot.quorum_since));
-            if waited > self.clocks.longest(self.max_wait + decision_time) {
+            if waited > self.deadlines.longest(self.max_wait + decision_time) {
                 let finding = ClusterFinding::NotRebalanced { generation, waited };
                 findings.report(
                     Subject::COORDINATOR,
@@ -169,7 +168,7 @@ impl RebalanceChecker {
         let outdated = self.outdated.as_mut().filter(|outdated| outdated.generation == generation);
         let Some(outdated) = outdated else { return };
         let waited = event.at.since(*outdated.running_at.get_or_insert(event.at));
-        outdated.late_completions += u32::from(waited > self.clocks.longest(self.max_wait));
+        outdated.late_completions += u32::from(waited > self.deadlines.longest(self.max_wait));
         if outdated.late_completions > self.max_completions {
             let finding = ClusterFinding::NotRebalanced { generation, waited };
             event.report(Subject::COORDINATOR, finding.for_process(event.node), []);

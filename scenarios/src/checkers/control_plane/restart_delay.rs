@@ -25,21 +25,19 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
 use self::regions::LostRegions;
-use super::false_suspicion::is_early;
 use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 use crate::outcome::Why;
 
 mod regions;
 
-/// Maximum duration of a restart decision, during which more workers may be suspected.
-const SLACK: Span = Span::secs(1);
 const ROUNDING: Span = Span::micros(1);
 
 /// Checks each restart decision against the restart strategy.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RestartStrategyChecker {
     strategy: Option<RestartStrategy>,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     /// Maximum difference between the wall clocks of two machines; unbounded after a clock jump.
     clock_offset: Span,
     generation: Generation,
@@ -93,7 +91,7 @@ impl Checker for RestartStrategyChecker {
     fn new(run: &RunDescription) -> Self {
         RestartStrategyChecker {
             strategy: run.scenario.restart_strategy,
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             clock_offset: run.scenario.clock.offset,
             possible_counts: vec![0],
             regions: LostRegions::new(run),
@@ -103,7 +101,7 @@ impl Checker for RestartStrategyChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clock_ppm = effects.clock_ppm;
+        self.deadlines.on_fault(effects);
         if effects.clock_jumped {
             self.clock_offset = Span(u64::MAX);
         }
@@ -134,7 +132,7 @@ impl RestartStrategyChecker {
     fn on_granted(&mut self, generation: Generation, event: &mut CheckedEvent<'_>) {
         if let Some(decided) = self.decision.take() {
             let (waited, delay) = (event.at.since(decided.at), self.delay);
-            if is_early(waited, delay, self.clock_ppm) {
+            if waited < self.deadlines.shortest(delay) {
                 let finding = ClusterFinding::RestartedEarly { generation, waited, delay };
                 event.report(Subject::COORDINATOR, finding.for_process(event.node), [decided]);
             }
@@ -187,8 +185,8 @@ impl RestartStrategyChecker {
         (from, to): (Instant, Instant),
         counted: RangeInclusive<u32>,
     ) -> Vec<AllowedDecision> {
-        let slack = SLACK + self.clock_offset;
-        let slack = slack + to.since(Instant::ZERO).scale(self.clock_ppm.into(), 1_000_000);
+        let slack =
+            Deadlines::SLACK + self.clock_offset + self.deadlines.gain(to.since(Instant::ZERO));
         // Minimum and maximum time since an event that happened between two instants.
         let time_since = |(first, last): (Instant, Instant)| {
             let least = from.since(last).as_nanos().saturating_sub(slack.as_nanos());

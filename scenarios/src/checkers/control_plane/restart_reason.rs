@@ -19,7 +19,8 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
 
 use self::takeover::Takeover;
-use crate::checkers::checker::{Checker, ClockRates, FaultEffects, RunDescription};
+use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 mod takeover;
 
@@ -39,7 +40,7 @@ pub(crate) struct RestartReasonChecker {
     has_commit_phase: bool,
     /// Time that any failure detector gives a worker.
     min_silence: Span,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     /// The workers with tasks; `None` if any can have standby replicas.
     assigned: Option<SortedSet<NodeId>>,
     /// Number of workers with tasks.
@@ -70,12 +71,12 @@ impl Checker for RestartReasonChecker {
             takeover: Takeover::default(),
             has_commit_phase: run.scenario.has_commit_phase(),
             min_silence: cluster.heartbeat_interval.min(cluster.heartbeat_timeout),
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
         }
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
@@ -104,7 +105,7 @@ impl Checker for RestartReasonChecker {
             Observation::Granted { generation, workers, .. } => {
                 self.newest = self.newest.max(generation);
                 let spreads = self.may_spread && workers > self.workers;
-                let timeout = self.clocks.shortest(self.min_silence);
+                let timeout = self.deadlines.shortest(self.min_silence);
                 let is_needed = self.has_reason
                     || self.takeover.explains(event, timeout)
                     || spreads

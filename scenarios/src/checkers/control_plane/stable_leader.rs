@@ -15,15 +15,14 @@ use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::catch_up::step_time;
-use crate::checkers::checker::{
-    Checker, ClockRates, ClusterSnapshot, FaultEffects, Frequent, RunDescription,
-};
+use crate::checkers::checker::{Checker, ClusterSnapshot, FaultEffects, Frequent, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 use crate::checkers::serving_leader::ServingLeader;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StableLeaderChecker {
     coordinators: Vec<NodeId>,
-    clocks: ClockRates,
+    deadlines: Deadlines,
     /// Longest time between two answered heartbeats if one is lost; `None` without a limit.
     max_silence: Option<Span>,
     min_election_timeout: Span,
@@ -60,7 +59,7 @@ impl Checker for StableLeaderChecker {
         let is_state_in_log = matches!(state.backend, StateBackend::Memory);
         StableLeaderChecker {
             coordinators: run.coordinators.clone(),
-            clocks: ClockRates::new(run),
+            deadlines: Deadlines::new(run),
             max_silence: (!is_state_in_log)
                 .then(|| raft.heartbeat * 2 + step_time(&run.scenario) * 4),
             min_election_timeout: raft.election_timeout.min,
@@ -73,7 +72,7 @@ impl Checker for StableLeaderChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.clocks.on_fault(effects);
+        self.deadlines.on_fault(effects);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -125,8 +124,8 @@ impl StableLeaderChecker {
     /// Returns `Instant::FAR`, which disables the checks, if heartbeats can be delayed for an
     /// election timeout even without faults.
     fn settled_at(&self, stable_since: Instant, snapshot: &ClusterSnapshot<'_>) -> Instant {
-        let timeout = self.clocks.shortest(self.min_election_timeout);
-        if self.max_silence.is_none_or(|silence| self.clocks.longest(silence) >= timeout) {
+        let timeout = self.deadlines.shortest(self.min_election_timeout);
+        if self.max_silence.is_none_or(|silence| self.deadlines.longest(silence) >= timeout) {
             return Instant::FAR;
         }
         let healthy = self.coordinators.iter().map(|node| snapshot.stable_since_of(*node));

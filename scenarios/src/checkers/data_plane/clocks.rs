@@ -13,13 +13,14 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{Checker, ClockRates, ClusterSnapshot, RunDescription};
+use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 
 const MAX_TIMER_LAG: Span = Span::secs(2);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClockChecker {
-    rates: ClockRates,
+    deadlines: Deadlines,
     last_snapshot: Instant,
     /// For each due timer, the time of the first cluster snapshot that showed it as due.
     timers: SortedMap<(NodeId, TaskId, i64), Instant>,
@@ -40,12 +41,12 @@ impl Checker for ClockChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoStall, Invariant::LegalOrder];
 
     fn new(run: &RunDescription) -> Self {
-        ClockChecker { rates: ClockRates::new(run), ..Self::default() }
+        ClockChecker { deadlines: Deadlines::new(run), ..Self::default() }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         if let Observation::Granted { .. } | Observation::Restored { .. } = event.observation {
-            *self = ClockChecker { rates: self.rates, ..Self::default() };
+            *self = ClockChecker { deadlines: self.deadlines, ..Self::default() };
         }
     }
 
@@ -53,7 +54,7 @@ impl Checker for ClockChecker {
         // The state is rebuilt from each snapshot. The previous state counts only if no fault has
         // intervened.
         let (now, mut before) = (snapshot.now, std::mem::take(self));
-        self.rates = before.rates;
+        self.deadlines = before.deadlines;
         if before.last_snapshot <= snapshot.stable_since {
             before = Self::default();
         }
@@ -83,8 +84,8 @@ impl Checker for ClockChecker {
                     (has_record.then_some(before.last_snapshot), now);
             }
             // The margin is a fifth, unless clocks drift further.
-            let early = timeout.scale(4, 5).min(self.rates.shortest(timeout));
-            let late = timeout.scale(6, 5).max(self.rates.longest(timeout));
+            let early = timeout.scale(4, 5).min(self.deadlines.shortest(timeout));
+            let late = timeout.scale(6, 5).max(self.deadlines.longest(timeout));
             // After the timeout, the task still needs fetch replies to mark the partition as idle.
             // `rounds` counts them per partition, and two more rounds must suffice.
             if before.last_snapshot < silence.latest + late {

@@ -34,6 +34,7 @@ use stormglass_verdict::pending::Pending;
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 use crate::checkers::succession::Succession;
 use crate::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::outcome::{CodeFailure, ErrorFacts, InconclusiveReason, Why};
@@ -57,7 +58,7 @@ pub(crate) struct PoisonInputChecker {
     retention: Option<Span>,
     /// Whether the broker was asked to drop records.
     trim_requested: bool,
-    clock_ppm: u32,
+    deadlines: Deadlines,
     last_executed: Option<(TaskId, Root)>,
     /// The error of the task that is about to fail, and whether it came from a callback.
     pending_error: Option<(ComponentError, bool)>,
@@ -111,7 +112,7 @@ impl Checker for PoisonInputChecker {
             repeated: SortedMap::new(),
             permanent_error: None,
             last_failure: None,
-            clock_ppm: run.clock_ppm,
+            deadlines: Deadlines::new(run),
             last_executed: None,
             failures: SortedMap::new(),
             truncated: SortedMap::new(),
@@ -121,7 +122,8 @@ impl Checker for PoisonInputChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        (self.trim_requested, self.clock_ppm) = (effects.trimmed, effects.clock_ppm);
+        self.trim_requested = effects.trimmed;
+        self.deadlines.on_fault(effects);
     }
 
     fn succeed(&mut self, old: Self, _: &Succession) {
@@ -293,7 +295,7 @@ impl PoisonInputChecker {
         let truncated = self.truncated.get(&partition).copied().unwrap_or(0);
         let Some(retention) = self.retention else { return truncated };
         // Allow for a broker clock that runs fast.
-        let slack = Span::nanos(now.nanos()).scale(self.clock_ppm.into(), 1_000_000);
+        let slack = self.deadlines.gain(now.since(Instant::ZERO));
         let log = &self.log.partitions[usize::from(partition.0)];
         match (now + slack).nanos().checked_sub(retention.as_nanos()) {
             Some(before) => log.end_at(Instant(before)).max(truncated),

@@ -57,6 +57,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 use super::mechanism::RecoveryChecker;
 use super::message_counts::MessageCounts;
 use crate::checkers::checker::{FaultEffects, RunDescription};
+use crate::checkers::deadlines::Deadlines;
 use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };
@@ -79,8 +80,7 @@ pub(crate) struct AckingChecker {
     at_most_once: bool,
     /// `Some` if state is rebuilt from the input.
     replay: Option<ReplayTracker>,
-    /// Minimum true time before a tree may time out.
-    min_timeout: Span,
+    deadlines: Deadlines,
     message_timeout: Span,
     generation: Generation,
     /// By task.
@@ -175,11 +175,6 @@ struct ComponentEffects {
     lost: u64,
 }
 
-/// Returns the true time in which a timeout can expire on a clock that is fast by `clock_ppm`.
-fn min_true_time(timeout: Span, clock_ppm: u32) -> Span {
-    timeout.scale(1_000_000 - u64::from(clock_ppm).min(500_000), 1_000_000)
-}
-
 impl ComponentEffects {
     fn apply(&mut self, Update { root, child, from, is_late }: Update) {
         if let Some(applied) = self.applied.get_mut(usize::from(from)) {
@@ -235,7 +230,7 @@ impl AckingChecker {
         let timeout = run.scenario.acking.message_timeout;
         let tasks = usize::from(dataflow.topology.tasks()) + 1;
         AckingChecker {
-            min_timeout: min_true_time(timeout, run.clock_ppm),
+            deadlines: Deadlines::new(run),
             message_timeout: timeout,
             commits_state: !replays && run.scenario.recovery != RecoveryMechanism::Acking,
             at_most_once: run.scenario.guarantee == Guarantee::AtMostOnce,
@@ -320,8 +315,8 @@ impl AckingChecker {
                     read.filter(|(reader, _)| timed_out && *reader == task).map(|(_, at)| *at);
                 let Some(since) = since.filter(|_| generation == self.generation) else { return };
                 let waited = event.at.since(since);
-                if waited < self.min_timeout {
-                    let timeout = self.min_timeout;
+                let timeout = self.message_timeout;
+                if waited < self.deadlines.shortest(timeout) {
                     let finding = Finding::FailedEarly { task, root, waited, timeout };
                     event.report(self.dataflow.subject(task), finding, []);
                 }
@@ -824,7 +819,7 @@ impl RecoveryChecker for AckingChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.min_timeout = min_true_time(self.message_timeout, effects.clock_ppm);
+        self.deadlines.on_fault(effects);
     }
 
     fn pending(&self) -> Option<Pending> {

@@ -348,7 +348,7 @@ impl BarrierChecker {
     #[cold]
     fn on_checkpoint_unreadable(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
         let BarrierChecker { restores, retained, .. } = self;
-        if !restores.on_unreadable(checkpoint, retained.data_destroyed, event) {
+        if !restores.on_unreadable(checkpoint, retained.is_store_damaged, event) {
             return self.oracle.disable();
         }
         self.direct.sums.is_incomparable = true;
@@ -498,7 +498,7 @@ impl BarrierChecker {
         outputs.retain(&|owner, checkpoint| (owner, checkpoint) == (task, due));
         outputs.finish(&self.dataflow, &mut missing);
         if let Some(loss) = missing.violations().first() {
-            findings.raise_loss(Violation { at: event.at, events: vec![event], ..loss.clone() });
+            findings.raise(Violation { at: event.at, events: vec![event], ..loss.clone() });
         }
     }
 
@@ -512,7 +512,7 @@ impl BarrierChecker {
         let mut covered = self.oracle.covered();
         // Like records in flight, those that a queue has removed need no effect.
         covered.in_flight.extend(self.oracle.removed.iter().flatten());
-        self.lineage.finish(&covered, findings);
+        self.lineage.finish(&covered, &self.log, findings);
         if !self.oracle.is_disabled {
             self.oracle.outputs.finish(&self.dataflow, findings);
         }
@@ -714,7 +714,7 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn on_fault(&mut self, effects: &FaultEffects) {
-        self.retained.data_destroyed = effects.data_destroyed;
+        self.retained.is_store_damaged = effects.is_store_damaged;
     }
 
     fn pending(&self) -> Option<Pending> {

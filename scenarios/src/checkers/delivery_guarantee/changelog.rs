@@ -293,6 +293,8 @@ impl ChangelogChecker {
                 !effects.applied.is_empty() && routing.upstream[usize::from(reader.0)]
             });
             for (&(_, partition), &end) in read {
+                // A wrong offset can lie beyond the last record.
+                let end = end.min(self.log.partitions[usize::from(partition.0)].len());
                 let roots = (0..end).map(|offset| Root::new(partition, offset));
                 lost.extend(roots.filter(|root| {
                     !effects.exempt.contains(*root)

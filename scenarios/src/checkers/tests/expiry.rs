@@ -55,7 +55,7 @@ fn a_loss_by_a_timeout_is_a_loss() {
     assert_eq!(violation.invariant(), Invariant::NoLoss);
     let timeout = Span::nanos(250);
     assert_found!(violation, Finding::OutputsExpired { timeout: t, .. } if t == timeout);
-    assert_eq!(checkers.inconclusive_reason(), None);
+    assert_eq!(checkers.findings().inconclusive_reasons.pop(), None);
     // The expiry causes no other output to be reported as missing.
     assert!(checkers.is_complete());
 }
@@ -74,7 +74,7 @@ fn a_satisfied_assumption_excuses_nothing() {
     let (mini, events) = expired_history(249);
     let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations().len(), 1, "{:?}", checkers.violations());
-    assert_eq!(checkers.inconclusive_reason(), None);
+    assert_eq!(checkers.findings().inconclusive_reasons.pop(), None);
 }
 
 #[test]
@@ -87,7 +87,10 @@ fn what_no_completed_checkpoint_covers_is_not_lost() {
     insert(&mut events, at, expired);
     for assumed in [false, true] {
         let checkers = check_with_timeout(&mini, &events, assumed);
-        assert_eq!((checkers.violations(), checkers.inconclusive_reason()), (&[][..], None));
+        assert_eq!(
+            (checkers.violations(), checkers.findings().inconclusive_reasons.pop()),
+            (&[][..], None)
+        );
     }
 }
 

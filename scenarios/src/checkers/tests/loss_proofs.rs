@@ -61,7 +61,7 @@ fn a_run_that_stands_still_without_a_proof_fails() {
     let (mini, events) = stuck();
     let checkers = check_stalled(&mini, &events, 3, &[]);
     assert_eq!(violated(&checkers), [Invariant::Progress, Invariant::NoLoss]);
-    assert_eq!(checkers.inconclusive_reason(), None);
+    assert_eq!(checkers.findings().inconclusive_reasons.pop(), None);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn without_a_quorum_nothing_goes_on() {
         let proof = no_quorum(coordinators.into(), out);
         let checkers = check_stalled(&mini, &events, coordinators, std::slice::from_ref(&proof));
         assert_eq!(checkers.violations(), &[], "{out:?} of {coordinators}");
-        let reason = checkers.inconclusive_reason().expect("it stands still");
+        let reason = checkers.findings().inconclusive_reasons.pop().expect("it stands still");
         assert_eq!((reason.cause, reason.proofs), (Cause::OutOfBudget, vec![proof]));
         assert!(matches!(reason.why, Why::Unfinished { .. }), "{:?}", reason.why);
     }
@@ -168,6 +168,6 @@ fn outputs_are_lost_with_the_only_copy_of_them() {
     for proof in [sink_system_loss_proof(precommitted - 1), another, file] {
         let checkers = check_stalled(&mini, &events, 1, std::slice::from_ref(&proof));
         assert_eq!(violated(&checkers), [Invariant::Progress, Invariant::NoLoss], "{proof:?}");
-        assert_eq!(checkers.inconclusive_reason(), None);
+        assert_eq!(checkers.findings().inconclusive_reasons.pop(), None);
     }
 }

@@ -125,7 +125,10 @@ fn an_older_checkpoint_is_restored_if_the_newest_is_gone() {
     let mut events = mini.events.clone();
     report_unreadable(&mut events, 2);
     let checkers = check_stores(&mini, &events, 1, true);
-    assert_eq!((violations(&checkers), checkers.inconclusive_reason()), (vec![], None));
+    assert_eq!(
+        (violations(&checkers), checkers.findings().inconclusive_reasons.pop()),
+        (vec![], None)
+    );
     // With transactions, outputs are published twice.
     let mini = run_with_stale_restore(Delivery::Transactional);
     let mut events = mini.events.clone();

@@ -559,6 +559,7 @@ impl<'a> SqlCheck<'a> {
             DeviationCause::Unexplained => self
                 .of_flink(sink, "the batch result", deviation)
                 .unwrap_or(Finding::TableDiffers { component, rows, example }),
+            DeviationCause::RepeatedResults => Finding::ResultRepeated { component, rows, example },
             DeviationCause::Hazard(hazard)
                 if !self.run.scenario.allows_in(hazard.kind, &sink.name) =>
             {

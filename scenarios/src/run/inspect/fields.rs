@@ -26,8 +26,8 @@ use stormglass_verdict::finding::{Finding, Subject, UserText};
 
 use super::repetition;
 use crate::run::cluster::SimulatedCluster;
+use crate::run::component_name;
 use crate::run::setup::Setup;
-use crate::run::warnings::component_name;
 
 /// Number of records of each partition that are executed.
 const RECORDS: u64 = 5_000;

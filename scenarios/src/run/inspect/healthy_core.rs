@@ -67,8 +67,7 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     let services = services.map(|service| (&*service.name, layout.service_nodes(&service.name)));
     for (part, mut nodes) in services.chain([(Role::Store.name(), stores)]) {
         let is_reached = |node| workers.iter().any(|worker| are_connected(faults, *worker, node));
-        let is_awaited = |node| cluster.leader().is_some_and(|leader| leader.awaits_resource(node));
-        nodes.retain(|node| is_awaited(*node) && is_reached(*node));
+        nodes.retain(|node| cluster.world.died_at(*node).is_some() && is_reached(*node));
         require(&mut leaders, part, &nodes, nodes.len())?;
     }
     require(&mut workers, Role::Worker.name(), &leaders, 1)?;

@@ -40,7 +40,6 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     let has_vanished = result.1.is_empty() && result.0 != outcome.digest;
     if has_vanished || (1..REPETITIONS).any(|_| repeat() != result) {
         let finding = Finding::RehearsalDiffers { seed: setup.plan.run_seed() };
-        violations.retain(|other| other.invariant() != Invariant::Repeatable);
         violations.push(Violation { finding, events: Vec::new(), ..first });
     }
 }

@@ -23,7 +23,7 @@ use stormglass_verdict::finding::UserText;
 
 use crate::outcome::{Cause, RunOutcome, TopicFacts, Why};
 use crate::run::setup::{RecordOptions, Seal, Setup, Upstream, with_topic};
-use crate::run::{Run, conclusion};
+use crate::run::{Run, checks};
 
 /// The records that a job reads from another.
 pub(crate) struct TopicInput {
@@ -97,11 +97,7 @@ impl Run {
             (self.first.cluster.job(), Ok(self.conclude(panicked.err())))
         } else {
             let checked = catch_unwind(AssertUnwindSafe(|| {
-                self.submitted.with_run(
-                    &mut self.first.cluster,
-                    index - 1,
-                    conclusion::of_other_job,
-                )
+                self.submitted.with_run(&mut self.first.cluster, index - 1, checks::of_other_job)
             }));
             let job = self.submitted.run(index - 1).cluster.job();
             (job, checked.map_err(|payload| self.check_panicked(&*payload)))

@@ -24,10 +24,10 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::FindingTopology;
 
 use crate::outcome::rows::SinkRows;
-use crate::outcome::{Findings, RunOutcome, SubmittedFacts};
+use crate::outcome::{RunFindings, RunOutcome, SubmittedFacts};
 use crate::run::boot;
+use crate::run::checks;
 use crate::run::cluster::{JobRole, SimulatedCluster};
-use crate::run::conclusion;
 use crate::run::faults::FaultState;
 use crate::run::topology_run::TopologyRun;
 
@@ -195,9 +195,10 @@ impl SubmittedRuns {
     pub(crate) fn merge_violations(&self, first: &SimulatedCluster, outcome: &mut RunOutcome) {
         for (other, observer) in self.0.iter().zip(&first.world.watcher().submitted) {
             let violations = observer.checkers.violations().to_vec();
-            outcome
-                .findings
-                .adopt(Findings { violations, ..Findings::default() }, &other.run.cluster.job());
+            outcome.findings.adopt(
+                RunFindings { violations, ..RunFindings::default() },
+                &other.run.cluster.job(),
+            );
         }
     }
 
@@ -205,7 +206,7 @@ impl SubmittedRuns {
     pub(crate) fn final_checks(&mut self, first: &mut SimulatedCluster, outcome: &mut RunOutcome) {
         for (index, other) in self.0.iter_mut().enumerate() {
             let (submitted, killed) = other.with_world(first, index, |run| {
-                (conclusion::of_other_job(run), run.cluster.world.watcher().checkers.killed_at())
+                (checks::of_other_job(run), run.cluster.world.watcher().checkers.killed_at())
             });
             outcome.findings.adopt(submitted.findings.clone(), &other.run.cluster.job());
             for (&name, is_reached) in &submitted.sometimes {

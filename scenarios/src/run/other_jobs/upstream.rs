@@ -34,8 +34,8 @@ use stormglass_verdict::finding::UserText;
 use super::intermediate;
 use crate::catalog;
 use crate::outcome::TopicFacts;
+use crate::run::checks::warnings;
 use crate::run::setup::{Setup, Upstream, UpstreamNotes, with_topic};
-use crate::run::warnings;
 
 /// The fields of a [`Setup`] that describe its input.
 pub(crate) struct Input {

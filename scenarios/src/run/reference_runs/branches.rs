@@ -169,7 +169,5 @@ fn passes_so_far(run: &mut Run, timeout: Span) -> bool {
     let checkers = &mut run.observer_mut().checkers;
     checkers.recovery.on_cut_short(overdue_before);
     checkers.finish();
-    checkers.violations().is_empty()
-        && checkers.inconclusive_reason().is_none()
-        && !checkers.needs_tables()
+    checkers.findings().is_empty() && !checkers.needs_tables()
 }

@@ -1,5 +1,4 @@
-//! Applies the fault budget to all invariants: a violation that needs a fault outside the fault
-//! model makes a run inconclusive instead of failed.
+//! Gathers the evidence for the excuse `outside-model`.
 //!
 //! A fault is *outside the model* if the budget guarantees nothing after it, as for a coordinator
 //! that loses its disk. To find out whether a violation needs such faults, a failed run is repeated
@@ -9,35 +8,28 @@ use stormglass_format::budget::{BudgetGuarantee, check_budget};
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault};
 use stormglass_verdict::finding::Violation;
 
-use crate::outcome::{InconclusiveReason, OutsideFault, RunOutcome, Why};
+use crate::excuses::general::OutsideModel;
+use crate::outcome::{OutsideFault, RunOutcome};
 use crate::run::setup::Setup;
 
-/// Replaces the violations that need a fault outside the model with an inconclusive reason.
-pub(crate) fn check(origin: &Setup, outcome: &mut RunOutcome) {
+/// Repeats a failed run without its faults outside the model, and adds what that run shows.
+pub(crate) fn repeat_without_outside_faults(origin: &Setup, outcome: &mut RunOutcome) {
     if outcome.violations().is_empty() {
         return;
     }
     let faults = outside_faults(origin, outcome);
     let times = faults.iter().filter_map(|fault| outcome.faults[fault.number - 1].at);
-    let Some(first_fault) = times.min() else { return };
+    let Some(since) = times.min() else { return };
     let reference = Setup { plan: without(&origin.plan, &faults), ..origin.clone() }.run();
     // A case needs these answers to replay without subprocesses.
     outcome.subprocesses.add_run(&reference.subprocesses);
-    let findings = &mut outcome.findings;
-    let (mut real, excused): (Vec<_>, Vec<_>) = findings
-        .violations
-        .drain(..)
-        .partition(|found| found.at < first_fault || has_signature(reference.violations(), found));
+    let persistent = reference.violations().iter().map(Violation::signature).collect();
+    outcome.findings.evidence.add(OutsideModel { faults, since, persistent });
     // An excused violation can end a run or its checks before a real bug shows.
     for found in reference.findings.violations {
-        if !has_signature(&real, &found) {
-            real.push(found);
+        if !has_signature(outcome.violations(), &found) {
+            outcome.findings.violations.push(found);
         }
-    }
-    findings.violations = real;
-    if let Some(violation) = excused.into_iter().next() {
-        let why = Why::OutsideModel { finding: Box::new(violation.finding), faults };
-        findings.inconclusive_reasons.insert(0, InconclusiveReason::out_of_budget(why, Vec::new()));
     }
 }
 

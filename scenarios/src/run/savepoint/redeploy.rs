@@ -379,6 +379,8 @@ fn persistent_subject(warning: &Warning) -> Option<&str> {
     match warning {
         Warning::FallsBehind { job: name, .. }
         | Warning::UserCode { component: name, .. }
+        | Warning::WorkerEnds { component: name, .. }
+        | Warning::StateExpires { sink: name, .. }
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }

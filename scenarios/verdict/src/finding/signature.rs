@@ -62,6 +62,7 @@ fn place(subject: &Subject, finding: &Finding) -> String {
         | Finding::OutcomeRefused { rule: name, .. }
         | Finding::UpgradeRefused { effect: name, .. }
         | Finding::UpgradeHarmed { effect: name, .. } => name.0.clone(),
+        Finding::Harm { warning } => warning.allowance().unwrap_or(warning.name()).to_string(),
         _ => return subject.to_string(),
     };
     format!("{subject} ({detail})")

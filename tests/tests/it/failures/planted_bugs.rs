@@ -2,19 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
+use stormglass_flink_rules::HazardKind;
+use stormglass_format::allowance::OutcomeRule;
+use stormglass_format::concern::Concern;
+use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
+use stormglass_format::scenario::{Scenario, Target};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
-use stormglass_sim::time::Span;
+use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Text;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs::{self, Bug};
 use stormglass_tests::pins::{Pins, harmful_bugs};
 use stormglass_tests::runs::{map_in_parallel, scenario, setup, short};
 use stormglass_tests::self_test::{BugSearch, Catch, SEEDS, first_violated, setup_with_bug};
 use stormglass_topologies::Registry;
-use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::finding::{Invariant, Violation};
+use stormglass_verdict::layout::ClusterLayout;
 
 /// One in this number of catches is saved and replayed.
 const REPLAY_STEP: usize = 32;
@@ -26,6 +34,93 @@ fn each_planted_bug_fails_its_pinned_seed() {
     let results = map_in_parallel(&harmful_bugs(), |bug| pins.check(bug));
     let problems = Vec::from_iter(results.into_iter().filter_map(Result::err));
     assert!(problems.is_empty(), "{}\nSearch again: cargo xtask refresh pins", problems.join("\n"));
+}
+
+/// Returns the first process of each service with which a violation has nothing to do.
+fn unrelated_services(setup: &Setup, violation: &Violation) -> Vec<Target> {
+    let topology = &setup.topology;
+    let subject = violation.subject.to_string();
+    let used = topology.find(&subject).and_then(|component| component.service);
+    let used = used.map(|id| &topology.service(id).name);
+    let layout = ClusterLayout::new(&setup.scenario);
+    let mut targets = Vec::new();
+    for name in topology.services().iter().map(|service| &service.name) {
+        let Some(&node) = layout.service_nodes(name).first() else { continue };
+        let role = layout.role_of(node).map(|(role, _)| role.name());
+        if *name != subject && role != Some(&subject) && used != Some(name) {
+            targets.extend(Target::parse(&layout.name(node)).ok());
+        }
+    }
+    targets
+}
+
+/// Returns the pinned run of a bug with each allowance, and with damage to each unrelated service.
+fn beside_unrelated_causes(pinned: &Setup, violation: &Violation) -> Vec<(String, Setup)> {
+    let mut variants = Vec::new();
+    // An allowance is meant to reach these two.
+    if !matches!(violation.invariant(), Invariant::Hazard | Invariant::SameRows) {
+        let names = [OutcomeRule::NAMES, Concern::NAMES, HazardKind::NAMES].concat();
+        let mut allowing = pinned.clone();
+        let allowed = &mut Arc::make_mut(&mut allowing.scenario).allow_hazards;
+        allowed.extend(names.into_iter().map(String::from));
+        variants.push(("all allowances".to_string(), allowing));
+    }
+    for target in unrelated_services(pinned, violation) {
+        let label = format!("a lying sync on {target}");
+        let mut damaged = pinned.clone();
+        // It destroys data only at a power loss, so it rarely changes the run.
+        damaged.plan.faults.push(PlannedFault {
+            trigger: Trigger::At(Instant::ZERO + Span::millis(1)),
+            action: PlannedAction::LyingSyncs { count: 1, within: None },
+            target,
+            resolved: None,
+        });
+        variants.push((label, damaged));
+    }
+    variants
+}
+
+/// The bug counts as taking effect if the run still has the same course. Prints the counts with
+/// `--no-capture`.
+#[test]
+#[ignore = "slow: several runs for each bug"]
+fn a_planted_bug_still_fails_beside_unrelated_faults_and_allowances() {
+    let pins = Pins::read().unwrap();
+    let course = |outcome: &RunOutcome| {
+        (outcome.reached.clone(), outcome.probes.clone(), outcome.published.clone())
+    };
+    let results = map_in_parallel(&harmful_bugs(), |bug| {
+        let pinned = Setup { fail_fast: false, ..setup_with_bug(bug, pins.seed(bug).unwrap()) };
+        let alone = pinned.clone().run();
+        let mut results = Vec::new();
+        for (label, variant) in beside_unrelated_causes(&pinned, &alone.violations()[0]) {
+            let outcome = variant.run();
+            if course(&outcome) == course(&alone) {
+                let problem = format!("{} with {label}: {}", bug.planted.name(), outcome.summary());
+                results.push((!outcome.verdict.is_failure()).then_some(problem));
+            }
+        }
+        results
+    });
+    let runs = results.concat();
+    let problems = Vec::from_iter(runs.iter().flatten().cloned());
+    println!("{} bugs take effect in {} runs", results.len(), runs.len());
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+    assert!(runs.len() > 2 * results.len(), "only {} runs have kept their course", runs.len());
+}
+
+#[test]
+fn damage_to_a_broker_excuses_no_bug_of_a_table() {
+    let text = include_str!("../../../cases/copies.toml");
+    let faults = "fault = [
+        { at = '4s', isolate = { who = 'table-2', for = '4s' } },
+        { at = '4s', isolate = { who = 'table-3', for = '4s' } },
+        { at = '3s', rot = { who = 'broker' } },
+    ]";
+    let scenario = Scenario::parse(&format!("{faults}\n{text}"), "copies.toml").unwrap();
+    let bugs = vec![planted_bugs::find("hint-counts").unwrap().planted];
+    let outcome = Setup { bugs, ..setup(&Arc::new(scenario), 1) }.run();
+    assert_eq!(first_violated(&outcome), Some(Invariant::ReplicasAgree), "{:#?}", outcome.findings);
 }
 
 /// Each search begins at the pinned seed. Harmless bugs must be reached and violate nothing.

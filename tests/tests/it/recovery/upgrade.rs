@@ -250,7 +250,7 @@ fn rewound_rows_are_wrong_only_if_no_job_catches_up() {
 }
 
 #[test]
-fn further_losses_on_flink_get_a_warning() {
+fn further_losses_on_flink_are_reported() {
     let text = "name = 'files'
         topology.script = 'job'
         checkpoint.interval = '3s'
@@ -273,7 +273,7 @@ fn further_losses_on_flink_get_a_warning() {
     ] {
         let scenario = Scenario::parse_with(text, "files.toml", &[operations]).unwrap();
         let outcome = setup_with(&Arc::new(scenario), &Registry::default(), 1).run();
-        let names = outcome.warnings.iter().map(Warning::name);
+        let names = outcome.findings.warnings().chain(&outcome.warnings).map(Warning::name);
         let names = Vec::from_iter(names.filter(|name| *name != "upgrade-anomaly"));
         assert_eq!(names.join(" "), expected);
     }

@@ -16,12 +16,16 @@ use stormglass::prelude::Hosts;
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_format::allowance::OutcomeRule;
+use stormglass_format::concern::{Concern, ConcernScope, WarningClass};
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
+use stormglass_scenarios::excuses::EXCUSES;
 use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_tests::sources::{root, tree};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::decision::Reported;
+use stormglass_verdict::excuse::ExcuseTable;
 use stormglass_verdict::finding::Invariant;
 
 use self::markdown::{code, escaped, table};
@@ -77,6 +81,13 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "verdicts" => glossary("verdict", Verdict::NAMES, Verdict::DOCS)?,
         "invariants" => glossary("invariant", Invariant::NAMES, Invariant::DOCS)?,
         "inconclusive-reasons" => reasons("Why", Why::NAMES)?,
+        "excuses" => excuses(EXCUSES),
+        #[cfg(feature = "kafka")]
+        "application-excuses" => excuses(stormglass_applications::excuses::EXCUSES),
+        #[cfg(not(feature = "kafka"))]
+        "application-excuses" => old.into(),
+        "warning-classes" => glossary("class", WarningClass::NAMES, WarningClass::DOCS)?,
+        "serious-warnings" => serious_warnings(),
         "checks" => glossary("check", CheckKind::NAMES, CheckKind::DOCS)?,
         "skipped-checks" => reasons("Skipped", Skipped::NAMES)?,
         "hazards" => glossary("hazard", HazardKind::NAMES, HazardKind::DOCS)?,
@@ -132,6 +143,27 @@ fn reasons(name: &str, names: &[&str]) -> Result<String, String> {
         return Err(format!("each variant of `{name}` needs a documentation comment"));
     }
     glossary("reason", names, &Vec::from_iter(docs.iter().map(String::as_str)))
+}
+
+fn excuses<V: Reported>(excuses: ExcuseTable<V>) -> String {
+    let rows = excuses.iter().map(|excuse| {
+        let names = Vec::from_iter(excuse.covers.iter().map(|invariant| code(invariant.name())));
+        let covers = if excuse.covers == Invariant::ALL { "all".into() } else { names.join(", ") };
+        [code(excuse.name), covers, excuse.effect.name().into(), escaped(excuse.rule)]
+    });
+    table(["excuse", "invariants", "effect", "rule"], rows)
+}
+
+fn serious_warnings() -> String {
+    let rows = Concern::ALL.iter().zip(Concern::DOCS).map(|(concern, meaning)| {
+        let jobs = match concern.scope() {
+            ConcernScope::All | ConcernScope::WrittenJobs => "all",
+            ConcernScope::FlinkJobs => "scripts and jars",
+            ConcernScope::OwnRows => "with your rows",
+        };
+        [code(concern.name()), concern.class().name().into(), jobs.into(), escaped(meaning)]
+    });
+    table(["`--allow`", "class", "jobs", "meaning"], rows)
 }
 
 fn flink_defects() -> String {

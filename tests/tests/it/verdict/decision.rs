@@ -6,10 +6,13 @@ use stormglass_format::budget::Name;
 use stormglass_harness::text::page::{Style, Terminal};
 use stormglass_runner::verdict::Verdict::{Failed, Hazard, Inconclusive, Passed};
 use stormglass_runner::verdict::{Verdict, decide};
-use stormglass_scenarios::outcome::{Cause, Findings, InconclusiveReason, RefusedOutcome, Why};
+use stormglass_scenarios::excuses::EXCUSES;
+use stormglass_scenarios::excuses::general::{NotSimulated, OwnData};
+use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunFindings, Why};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::decision;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 use stormglass_verdict::pending::{Pending, UnfinishedRun};
 
@@ -37,8 +40,16 @@ fn the_first_of_the_worst_findings_decides() {
     }
 }
 
-fn findings(names: &str) -> Findings {
-    let (mut all, text) = (Findings::default(), || UserText(String::new()));
+fn findings(names: &str) -> RunFindings {
+    let mut all = RunFindings::default();
+    let text = || UserText(String::new());
+    let refusal = |rule: &str| Finding::OutcomeRefused {
+        rule: Name(rule.into()),
+        count: 1,
+        effect: Name("record lost".into()),
+        place: Name("orders".into()),
+        detail: None,
+    };
     for name in names.split_whitespace() {
         let mut found = |finding| {
             let (subject, at) = (Subject::Cluster, Instant::ZERO);
@@ -57,14 +68,14 @@ fn findings(names: &str) -> Findings {
             "random" => found(Finding::RehearsalDiffers { seed: 1 }),
             "destroyed" => add_reason(Cause::OutOfBudget, Why::NeverDisturbed),
             "overloaded" => add_reason(Cause::Overloaded, Why::NeverDisturbed),
-            "own-loss" | "drawn-loss" | "input-loss" => all.refused.push(RefusedOutcome {
-                hazard: findings("hazard").violations.remove(0),
-                follows_from_input: name == "input-loss",
-                has_own_data: name != "drawn-loss",
-            }),
+            "removal" => found(refusal("retention")),
+            "input-loss" => found(refusal("parse-errors")),
+            "own" => all.evidence.add(OwnData),
             "vacuous" => add_reason(Cause::Vacuous, Why::NeverDisturbed),
             "other-job" => {
-                add_reason(Cause::NotSimulated, Why::NotSimulated { reason: Name(name.into()) })
+                let input = NotSimulated(Name(name.into()));
+                all.inconclusive_reasons.push(input.reason());
+                all.evidence.add(input);
             }
             "random-child" => add_reason(
                 Cause::Undecided,
@@ -77,18 +88,18 @@ fn findings(names: &str) -> Findings {
 }
 
 #[test]
-fn causes_come_first_and_reasons_void_only_what_rests_on_them() {
+fn causes_come_first_and_reasons_excuse_only_what_rests_on_them() {
     for (found, verdict, reported) in [
         ("", Passed, ""),
         ("vacuous", Inconclusive, "vacuous"),
         ("vacuous other-job", Inconclusive, "other-job vacuous"),
-        ("own-loss vacuous", Hazard, "hazard vacuous"),
-        ("own-loss hazard", Hazard, "hazard"),
+        ("own removal vacuous", Hazard, "removal vacuous"),
+        ("own removal hazard", Hazard, "removal hazard"),
         ("input-loss stuck", Failed, "stuck"),
-        ("own-loss overloaded", Inconclusive, "overloaded"),
-        ("input-loss overloaded", Hazard, "hazard overloaded"),
-        ("own-loss destroyed", Hazard, "hazard destroyed"),
-        ("drawn-loss destroyed", Inconclusive, "destroyed"),
+        ("own removal overloaded", Inconclusive, "overloaded"),
+        ("input-loss overloaded", Hazard, "input-loss overloaded"),
+        ("own removal destroyed", Hazard, "removal destroyed"),
+        ("removal destroyed", Inconclusive, "destroyed"),
         ("input-loss other-job", Inconclusive, "other-job"),
         ("hazard vacuous", Hazard, "hazard vacuous"),
         ("hazard stuck loss random", Failed, "random loss stuck hazard"),
@@ -96,8 +107,14 @@ fn causes_come_first_and_reasons_void_only_what_rests_on_them() {
         ("hazard loss other-job", Failed, "loss other-job"),
         ("loss other-job random-child", Inconclusive, "random-child other-job"),
     ] {
-        let mut all = findings(found);
-        assert_eq!((all.decide(), all), (verdict, findings(reported)), "{found}");
+        let (decided, all) = decision::decide(findings(found), EXCUSES);
+        let expected = findings(reported);
+        assert_eq!(decided, verdict, "{found}");
+        assert_eq!(all.violations, expected.violations, "{found}");
+        assert_eq!(all.inconclusive_reasons, expected.inconclusive_reasons, "{found}");
+        let kept = all.violations.len() + all.excused.len();
+        assert_eq!(kept, findings(found).violations.len(), "{found}: nothing is deleted");
+        assert_eq!(decision::decide(all.clone(), EXCUSES), (verdict, all), "{found}");
     }
 }
 
@@ -130,6 +147,6 @@ fn a_run_without_faults_explains_a_stall_and_hides_no_loss() {
     ] {
         let mut all = findings(found);
         all.adopt_fault_free(findings(fault_free));
-        assert_eq!(all.decide(), verdict, "{found}; {fault_free}");
+        assert_eq!(decision::decide(all, EXCUSES).0, verdict, "{found}; {fault_free}");
     }
 }

@@ -137,18 +137,18 @@ fn expiring_rows(host: &ClusterHost, reference: &Reference) -> Option<Vec<Diagno
     let ttl =
         baseline.exchanges.iter().filter_map(|exchange| exchange.answer.as_ref().ok()?.ttl).min();
     let ttl = ttl.filter(|ttl| *ttl <= LONGEST_OUTAGE_MS)?;
-    let remark = |sink: &str, effect: String| {
+    let expires = |sink: &str, effect: String| {
         let outage = Span::millis(ttl as u64);
-        let text =
+        let effect =
             format!("state expires during an outage of {outage}, its time to live; {effect}");
-        Diagnosis::Remark { sink: sink.into(), text }
+        Diagnosis::Expires { sink: sink.into(), effect }
     };
     let rows = |mode| interrupted(host, mode, 1, ttl).map(|run| Results::of_rows(run.rows));
-    let (unexpired, mut remarks) = (rows(WITHOUT_TTL).ok()?, Vec::new());
+    let (unexpired, mut findings) = (rows(WITHOUT_TTL).ok()?, Vec::new());
     let expired = match rows(UNTRACED) {
         Err(failure) if failure.kind == HostFailureKind::Exception => {
             let effect = format!("the job then fails: {}", failure.message);
-            return Some(vec![remark(&baseline.job().graph.name, effect)]);
+            return Some(vec![expires(&baseline.job().graph.name, effect)]);
         }
         rows => rows.ok()?,
     };
@@ -157,10 +157,10 @@ fn expiring_rows(host: &ClusterHost, reference: &Reference) -> Option<Vec<Diagno
         let (difference, _) =
             expired.table(index, &volatile).difference_from(&unexpired.table(index, &volatile));
         if !difference.is_empty() {
-            remarks.push(remark(&sink.name, format!("rows after the outage: {difference}")));
+            findings.push(expires(&sink.name, format!("rows after the outage: {difference}")));
         }
     }
-    Some(remarks)
+    Some(findings)
 }
 
 /// Returns a finding for each chain that has dropped late records.

@@ -4,7 +4,6 @@
 //! shadow run, which replays this run's calls without its restores.
 
 use stormglass_jvm::row_parts::Parts;
-use stormglass_runner::difference::AnomalyCounts;
 
 use super::causes::Evidence;
 use super::results::{Bag, Results};
@@ -83,7 +82,7 @@ impl SinkComparison<'_> {
             }
             Some(shadow) if found == shadow => {
                 let cause = "its table depends on the order of rows and checkpoints".into();
-                Diagnosis::Continues { sink: sink(), cause }
+                Diagnosis::Continues { sink: sink(), cause, has_expired: false }
             }
             Some(shadow) if shadow == baseline || shadow.size() != found.size() => {
                 // Record order does not explain the difference from the shadow's table.
@@ -107,14 +106,13 @@ impl SinkComparison<'_> {
         findings
     }
 
-    /// Counts the missing, changed and duplicated rows. A missing row and an unexpected one
-    /// together count as one changed row.
+    /// Counts the missing, changed and duplicated rows, and names their likely cause.
     fn table_anomalies(&self, found: &Bag, expected: &Bag) -> Diagnosis {
         let rows = found.compare(expected);
-        let changed = rows.missing.len().min(rows.unexpected.len()) as u64;
-        let missing = rows.missing.len() as u64 - changed;
-        let repeated = rows.surplus().count() as u64 - changed;
-        let repeats_requests = self.has_stub() && changed == 0;
+        let counts = rows.counts(expected.size() as u64, |_| ());
+        let missing = counts.missing;
+        let has_replaced_rows = !rows.missing.is_empty() && !rows.unexpected.is_empty();
+        let repeats_requests = self.has_stub() && !has_replaced_rows;
         let has_key = self.host.session.job().spec.idempotency_key.is_some();
         let cause = match self.kind() == JobSinkKind::Committing {
             true if missing > 0 => "after a restore it does not commit all rows that it receives",
@@ -127,13 +125,12 @@ impl SinkComparison<'_> {
                 "a restore or a retry repeats its requests; give each a key that they keep, and \
                  declare it with `--idempotency-key`"
             }
-            false if changed > 0 => {
+            false if has_replaced_rows => {
                 "a restore repeats its writes or loses some; upsert whole rows by primary key, and \
                  flush them at a checkpoint"
             }
             false => "a restore repeats its writes; upsert whole rows by primary key",
         };
-        let counts = AnomalyCounts { expected: expected.size() as u64, missing, changed, repeated };
         self.anomalies(counts, self.wrong_output(cause.into(), found, expected))
     }
 }

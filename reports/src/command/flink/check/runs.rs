@@ -13,7 +13,8 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
-use stormglass_verdict::finding::{Finding, Invariant, Violation};
+use stormglass_verdict::decision::Reported;
+use stormglass_verdict::finding::{Finding, Violation};
 
 use crate::files::{self, Files};
 use crate::kinds::classify::Kind;
@@ -72,11 +73,13 @@ impl JobRun {
                 Finding::HazardOccurred { hazard, component, .. } => {
                     format!("{}:{}", hazard.0, setup.topology.component(*component).name)
                 }
+                Finding::Harm { warning } => {
+                    format!("{}:{}", warning.allowance()?, violation.subject)
+                }
                 Finding::RowsDiffer { sink, .. } => format!("{}:{}", invariant.name(), sink.0),
                 _ => invariant.name().into(),
             };
-            let verdict =
-                if invariant == Invariant::Hazard { Verdict::Hazard } else { Verdict::Failed };
+            let verdict = violation.verdict();
             Some(RunFinding { id, verdict, text: names.finding(&violation.finding) })
         };
         let findings = Vec::from_iter(outcome.violations().iter().filter_map(finding));

@@ -45,6 +45,19 @@ fn a_script_survives_a_crash_on_each_flink() {
     }
 }
 
+/// FLINK-36663: after a restore, a partly late row makes a window of Flink 1.20 fire again.
+#[test]
+#[ignore = "slow: runs Flink"]
+fn allowed_late_rows_excuse_no_second_result_of_a_window() {
+    for (flink, code, text) in [(&FLINK_1, 1, "a second result"), (&FLINK_2, 0, "passed")] {
+        let Some(project) = Project::new("window-twice", flink) else { return };
+        project.folder.write("hop.sql", include_str!("../cases/hop.sql"));
+        project.folder.write("visits.jsonl", include_str!("../cases/visits.jsonl"));
+        let line = "run hop.sql --input visits=visits.jsonl --allow late-rows --flink auto";
+        assert_names(&project.stormglass(line), code, &[text]);
+    }
+}
+
 #[test]
 fn a_wrong_table_names_flink_and_its_case_needs_a_permission() {
     let Some(project) = Project::new("wrong-table", &FLINK_2) else { return };

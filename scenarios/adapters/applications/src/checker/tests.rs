@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_format::allowance::OutcomeRule;
 use stormglass_kafka_wire::events::{BrokerEvent, Position};
+use stormglass_runner::verdict::Verdict;
 use stormglass_sim::time::{Instant, Span};
 
 use super::InconclusiveKind;
@@ -173,7 +174,7 @@ fn a_sink_whose_cache_drops_updates_is_a_table() {
 fn only_a_second_delivery_excuses_a_sum_and_never_a_key() {
     let reference = learn(Guarantee::AtLeastOnce, COUNT);
     assert_eq!(verdict(&reference, "a:3 b:1", 1), "passed");
-    assert_eq!(reference.check(run("a:3 b:1", 1)).excused.len(), 1);
+    assert_eq!(reference.check(run("a:3 b:1", 1)).partly_compared.len(), 1);
     assert_eq!(verdict(&reference, "a:3 b:1", 0), "state-without-changelog");
     assert_eq!(verdict(&reference, "a:3", 1), "commit-before-effect");
     assert_ne!(verdict(&reference, "a:3 b:1 c:1", 1), "passed");
@@ -267,7 +268,9 @@ fn a_redelivery_excuses_a_higher_count_but_no_lower_one() {
     assert_eq!(verdict(&reference, "a:1 b:1 a:2 a:1 a:2", 1), "state-without-changelog");
     let mut overwritten = run("a:1 b:1 a:2 a:1 a:2", 1);
     overwritten.deliveries.has_stale_state = true;
-    assert_eq!(reference.check(overwritten).signature(), None);
+    let checked = reference.check(overwritten);
+    assert_eq!(checked.verdict(), Verdict::Hazard);
+    assert_eq!(checked.signature().unwrap().id(), "stale-changelog at out");
     // A balance also falls, so a redelivery can lower it.
     let balances = "a:5 a:2 a:7";
     let reference = learn(Guarantee::AtLeastOnce, [balances, balances, balances, "a:5 a:10 a:14"]);

@@ -31,6 +31,7 @@ use super::deviations::{
 use super::disturbances::{Disturbances, LateInputs, RecordsBySpout, RetractionTrace, WaitingKeys};
 use super::on_flink::HostedJob;
 use super::reach::PatternIndex;
+use super::result_keys::{repeated_keys, result_keys};
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
 use crate::batch_result::{BatchResult, ClockRange, OpenCause, RowCounts};
@@ -222,7 +223,7 @@ impl<'a> InputComparison<'a> {
         persistent.iter().for_each(|other| rows.take_alike(&other.cause, &other.rows));
         match expiry {
             Some(cause) => rows.take_rest(&cause),
-            None => self.take_outside_control(&mut rows, sink, run),
+            None => self.take_outside_control(&mut rows, sink, batch_result, run),
         }
         rows.finish()
     }
@@ -316,7 +317,13 @@ impl<'a> InputComparison<'a> {
     }
 
     /// Attributes the rows that are wrong in the run but correct in the control run.
-    fn take_outside_control(&self, rows: &mut Attribution<'_>, sink: &SinkOracle, run: &SinkRun) {
+    fn take_outside_control(
+        &self,
+        rows: &mut Attribution<'_>,
+        sink: &SinkOracle,
+        batch_result: &BatchResult,
+        run: &SinkRun,
+    ) {
         let reach = self.disturbances(sink);
         if run.processing == Processing::Inexact {
             let replayed = || reach.of_records_except(&run.exact_records);
@@ -324,6 +331,9 @@ impl<'a> InputComparison<'a> {
             take_disorder(rows, sink);
         }
         if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
+            if run.processing == Processing::ExactlyOnce {
+                self.take_repeated_results(rows, sink, batch_result);
+            }
             rows.take_within(&DeviationCause::LateRows, || {
                 let known = run.late_inputs.as_ref().and_then(|late| reach.of_late_inputs(late));
                 known.unwrap_or_else(|| reach.of_all_records())
@@ -345,6 +355,39 @@ impl<'a> InputComparison<'a> {
             if job.is_streamed(table) && !self.order.is_known_for(&job.tables[table]) {
                 rows.take_within(&DeviationCause::UnorderedChanges, || reach.of_updates(table));
             }
+        }
+    }
+
+    /// Attributes the second result of a window or key. A late row can be missing from a result,
+    /// but cannot add one.
+    fn take_repeated_results(
+        &self,
+        rows: &mut Attribution<'_>,
+        sink: &SinkOracle,
+        batch_result: &BatchResult,
+    ) {
+        let is_broken = |table: usize| self.broken_keys[table].kind.is_some();
+        let has_own_cause = sink.hazard(HazardKind::NonDeterministic).is_some()
+            || self.raw_tables(sink).into_iter().any(is_broken);
+        if rows.is_done() || has_own_cause {
+            return;
+        }
+        let upstream = upstream_names(self.topology, &sink.plan.name);
+        let last_timed = self.topology.in_order().rfind(|bolt| {
+            upstream.contains(bolt.name.as_str())
+                && bolt.is_keyed()
+                && bolt.timing.watermark_slot.is_some()
+        });
+        let forgets_watermark = last_timed.is_some_and(|bolt| !bolt.timing.saves_watermark);
+        let cause = if forgets_watermark {
+            DeviationCause::ReopenedWindows
+        } else {
+            DeviationCause::RepeatedResults
+        };
+        let expected = count_rows(batch_result.rows());
+        let keys = result_keys(&sink.plan.relation, &self.oracle.job.tables);
+        if let Some(key) = keys.iter().find(|key| repeated_keys(&expected, key).is_empty()) {
+            rows.take_repeated_keys(&cause, key);
         }
     }
 

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
+use stormglass_sql_plan::relation::upsert_keys::ColumnSet;
 
 use super::SinkOracle;
 use super::reach::{PatternIndex, RowPattern};
+use super::result_keys::{repeated_keys, values_at};
 use crate::batch_result::{BatchResult, OpenCause, Row, RowCounts};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,6 +20,11 @@ pub enum DeviationCause {
     Hazard(PlanHazard),
     /// Rows or versions have arrived behind the watermark. This is legal.
     LateRows,
+    /// After a restart, a late row has given a window a second result, in an operator that does
+    /// not save its watermark. No allowance of late rows covers this.
+    ReopenedWindows,
+    /// A window or key has a second result, which nothing explains. This is a defect of the engine.
+    RepeatedResults,
     /// The `NOT NULL` enforcer has dropped updates, so older rows stay. This is legal.
     DroppedUpdates,
     /// Outputs of a failed attempt stay visible, or were written twice. This is legal.
@@ -41,6 +48,8 @@ impl DeviationCause {
         match self {
             DeviationCause::Hazard(hazard) => hazard.kind.name(),
             DeviationCause::LateRows => HazardKind::LateRows.name(),
+            DeviationCause::ReopenedWindows => "reopened-windows",
+            DeviationCause::RepeatedResults => "repeated-results",
             DeviationCause::DroppedUpdates => "dropped-updates",
             DeviationCause::RepeatedOutputs => "repeated-outputs",
             DeviationCause::InexactProcessing => "inexact-processing",
@@ -76,7 +85,7 @@ impl Deviation {
     }
 
     pub fn is_unexplained(&self) -> bool {
-        self.cause == DeviationCause::Unexplained
+        matches!(self.cause, DeviationCause::Unexplained | DeviationCause::RepeatedResults)
     }
 
     pub fn hazard(&self) -> Option<HazardKind> {
@@ -192,6 +201,15 @@ impl<'a> Attribution<'a> {
         self.take(cause, |row, copies| {
             let Some(left) = available.get_mut(&likeness(row, copies)) else { return 0 };
             withdraw(left, copies.abs()) * copies.signum()
+        });
+    }
+
+    /// Takes the surplus rows that share the values in the columns `key` with another row.
+    pub(super) fn take_repeated_keys(&mut self, cause: &DeviationCause, key: &ColumnSet) {
+        let mut excess = repeated_keys(&self.table.rows, key);
+        self.take(cause, |row, copies| match excess.get_mut(&values_at(row, key)) {
+            Some(left) => withdraw(left, copies.max(0)),
+            None => 0,
         });
     }
 

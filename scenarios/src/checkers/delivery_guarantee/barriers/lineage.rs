@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Partition, Root, Sender, TaskId};
+use stormglass_api::log::InputLog;
 use stormglass_api::topology::{Component, ComponentKind, Grouping, Input};
 use stormglass_reference::dataflow::{CoveredInput, Dataflow};
 use stormglass_reference::expected_outputs::SinkOutput;
@@ -256,7 +257,12 @@ impl Lineage {
 
     /// Reports covered records that have no effect in a component. Records with in-flight tuples in
     /// the last checkpoint are pending, not lost.
-    pub(crate) fn finish(&self, covered: &CoveredInput<'_>, findings: &mut Findings) {
+    pub(crate) fn finish(
+        &self,
+        covered: &CoveredInput<'_>,
+        log: &InputLog,
+        findings: &mut Findings,
+    ) {
         for component in self.dataflow.topology.in_order() {
             let effects = &self.effects[index_of(component)];
             if effects.applied.is_empty() {
@@ -265,6 +271,8 @@ impl Lineage {
             let (mut lost, mut first_lost) = (0, Vec::new());
             for partition in 0..effects.exempt.0.len() {
                 let end = covered.end(&self.dataflow, component.id, Partition(partition as u16));
+                // A wrong offset can lie beyond the last record.
+                let end = end.min(log.partitions[partition].len());
                 let bitmap = self.effect_bitmap(component, partition as u16, end);
                 // Find the unset bits, skipping full words.
                 let holes = (0..).step_by(64).zip(&bitmap).filter(|(_, word)| **word != u64::MAX);

@@ -75,15 +75,15 @@ impl RestoreChecker {
     }
 
     /// Handles a checkpoint that was declared unreadable. Returns false if it was not the newest,
-    /// or if no durable data can have been destroyed.
+    /// or if no fault has damaged a store.
     pub(crate) fn on_unreadable(
         &mut self,
         checkpoint: CheckpointId,
-        data_destroyed: bool,
+        is_store_damaged: bool,
         event: &mut CheckedEvent<'_>,
     ) -> bool {
         let is_newest = self.last_completed() == Some(checkpoint);
-        if !data_destroyed || !is_newest {
+        if !is_store_damaged || !is_newest {
             let finding = match is_newest {
                 true => Finding::CheckpointUndamaged { checkpoint },
                 false => Finding::OldCheckpointUnreadable { checkpoint },
@@ -91,7 +91,7 @@ impl RestoreChecker {
             event.report(Subject::COORDINATOR, finding, self.last_completion);
         }
         self.unreadable.push(checkpoint);
-        data_destroyed && is_newest
+        is_store_damaged && is_newest
     }
     /// Whether a checkpoint was found unreadable after it had completed.
     pub(crate) fn is_unreadable(&self, checkpoint: CheckpointId) -> bool {

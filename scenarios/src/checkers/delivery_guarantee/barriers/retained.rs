@@ -23,8 +23,8 @@ use crate::protocol_state::retention::Retention;
 pub(crate) struct RetainedStates {
     /// Whether the plan has faults that destroy durable data.
     may_destroy: bool,
-    /// Whether such a fault has been injected.
-    pub(crate) data_destroyed: bool,
+    /// Whether such a fault has hit a store.
+    pub(crate) is_store_damaged: bool,
     /// Whether some sink is not idempotent, so that a replay duplicates its outputs.
     may_duplicate: bool,
     /// Whether a queue removes the records that a checkpoint covers.
@@ -48,7 +48,7 @@ impl RetainedStates {
         let max_retained = run.scenario.checkpoint.retained;
         RetainedStates {
             may_destroy: run.may_destroy,
-            data_destroyed: false,
+            is_store_damaged: false,
             may_duplicate,
             reads_queue: topology.spouts().any(|spout| spout.source.kind != SourceKind::Log),
             retains_several: max_retained > 1
@@ -112,6 +112,6 @@ impl RetainedStates {
 
     /// Records that no checkpoint is left to restore.
     pub(crate) fn on_state_lost(&mut self) {
-        self.all_lost = self.data_destroyed;
+        self.all_lost = self.is_store_damaged;
     }
 }

@@ -55,11 +55,11 @@ fn replicas_get_in_sync_again() {
             end: 9,
             replicas: 3,
         })]);
-        history.inspect_for(31, |look| look.in_sync = replicas[..in_sync].to_vec());
-        assert_eq!(
-            [history.checkers.awaits_replicas(), history.violates_rules()],
-            [in_sync < 3; 2]
-        );
+        history.inspect_for(20, |look| look.in_sync = replicas[..in_sync].to_vec());
+        assert_eq!(history.checkers.awaits_replicas(), in_sync < 3);
+        assert!(!history.violates_rules());
+        history.inspect_for(11, |look| look.in_sync = replicas[..in_sync].to_vec());
+        assert_eq!(history.violates_rules(), in_sync < 3);
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::scenario::{Override, Profile, Scenario};
 use stormglass_sim::settings::SettingsValue;
 
 /// The key that selects a set of defaults.
@@ -32,8 +32,8 @@ pub(super) fn changed(stored: &str, scenario: &Scenario) -> Vec<Override> {
     let mut changed = Vec::from_iter(stored.lines().map(Override::from));
     changed.retain(|old| today.iter().any(|new| new.key() == old.key() && new != old));
     if changed.iter().any(|old| old.key() == PROFILE) && scenario.origin.has_key(PROFILE) {
-        // The scenario has chosen other defaults than the stored ones.
-        return Vec::new();
+        // The stored defaults are those of another profile than the scenario has chosen.
+        changed.retain(|old| !Profile::decides(old.key()));
     }
     changed
 }

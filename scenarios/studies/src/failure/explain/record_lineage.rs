@@ -263,6 +263,7 @@ pub fn is_about_data(violation: &Violation) -> bool {
             | Finding::UpgradeHarmed { .. }
             | Finding::UpgradeRefused { .. }
             | Finding::NoCheckpoints { .. }
+            | Finding::Harm { .. }
     ) && (named.records.len() + named.tuples.len() + named.fingerprints.len() > 0
         || matches!(violation.finding, Finding::VersionAltered { .. })
         || matches!(
@@ -360,6 +361,17 @@ impl<'a> LineageFinder<'a> {
             }
         }
         dropped
+    }
+
+    /// Returns the number of lost records that a violation counts, and `dropped` does not name.
+    pub fn unnamed_losses(&self) -> usize {
+        let counts = self.outcome.violations().iter().map(|violation| match violation.finding {
+            Finding::RecordsWithoutEffect { records, .. } => records as usize,
+            _ => 0,
+        });
+        let is_loss = |reason: &DropReason| *reason != DropReason::NothingEmitted;
+        let named = self.dropped().into_values().filter(is_loss).count();
+        counts.max().unwrap_or(0).saturating_sub(named)
     }
 
     /// Returns the lineage of all records that have reached the keys of a focus.

@@ -57,6 +57,7 @@ fn tally() -> Tally {
         reason: "made-up".to_string(),
         why: "a made-up reason".to_string(),
         proofs: Vec::new(),
+        gave_up: false,
     };
     tally.inconclusive_reasons.push(InconclusiveGroup { seeds: 2, first_seed: 41, reason });
     Tally { counts: serde_json::json!(job), ..tally }

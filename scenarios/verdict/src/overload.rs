@@ -1,8 +1,7 @@
 //! Describes an overloaded job: its throughput, its bottleneck, and settings that fix it.
 
-use stormglass_verdict::bottleneck::Bottleneck;
-
-use super::Why;
+use crate::bottleneck::Bottleneck;
+use crate::inconclusive::Why;
 
 /// The symptoms of an overload, and its remedy.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,7 +32,8 @@ pub struct Shortfall {
 }
 
 impl Shortfall {
-    pub(crate) fn overload(self) -> Overload {
+    /// Returns the overload of which this is the only symptom.
+    pub fn overload(self) -> Overload {
         Overload { shortfall: Some(self), bottleneck: self.bottleneck, ..Overload::default() }
     }
 

@@ -16,29 +16,30 @@ use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::{Acks, KafkaSettings};
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_flink_rules::{DefectEffect, HazardKind, NullCauses, fine_times_of};
+use stormglass_flink_rules::{HazardKind, NullCauses};
 use stormglass_format::UnusedKeys;
 use stormglass_format::allowance::Allowance;
 use stormglass_format::budget::Name;
+use stormglass_format::concern::WarningClass;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom, TableOrigin};
 use stormglass_inputs::rows::{NO_ROWS, RowField};
 use stormglass_reference::order_free;
-use stormglass_reference_sql::flink_defects::defects_on_any;
 use stormglass_reference_sql::run_oracle::JobOracle;
-use stormglass_reference_sql::schedule::{InputStep, StepRecord};
-use stormglass_sim::sorted::{ColdSort, SortedSet};
-use stormglass_sim::time::Span;
+use stormglass_sim::sorted::SortedSet;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_sql_plan::{duration_text, is_plausible_time, timestamp_text};
 use stormglass_verdict::checks::Warning;
-use stormglass_verdict::finding::UserText;
+use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
-use super::cluster::SimulatedCluster;
-use super::inspect::{fields, repetition};
-use super::setup::{Setup, Upstream, table_input};
-use super::termination::Progress;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
-use crate::outcome::{DEAD_LETTERS, RestartFacts, RunOutcome};
+use crate::outcome::{Cause, DEAD_LETTERS, RestartFacts, RunOutcome, Why};
+use crate::run::cluster::SimulatedCluster;
+use crate::run::inspect::{fields, repetition};
+use crate::run::setup::{Setup, Upstream, table_input};
+use crate::run::termination::Progress;
+
+mod flink_defects;
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
@@ -47,16 +48,36 @@ const STALL_THRESHOLD: Span = Span::secs(10);
 const STALL_ADVANCES: u64 = 20;
 /// Minimum wait for a lock of another job that is reported.
 const LOCK_WAIT_THRESHOLD: Span = Span::millis(500);
-/// Maximum number of records per file that are searched for triggers of known Flink bugs.
-const SEARCHED_RECORDS: usize = 1_000;
 
 /// Returns the name of a component, as findings and warnings store it.
 pub fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
 
+/// Reports the warnings that are harm as hazards, and those that are gaps as reasons to be
+/// inconclusive.
+pub(in crate::run) fn classify(scenario: &Scenario, outcome: &mut RunOutcome) {
+    for warning in &outcome.warnings {
+        match warning.class(scenario) {
+            WarningClass::Harm => outcome.findings.violations.push(hazard(warning, outcome.ended)),
+            WarningClass::Gap if !warning.is_allowed(&scenario.allow_hazards) => {
+                let why = Why::Gap { warning: Box::new(warning.clone()) };
+                outcome.findings.mark_inconclusive(Cause::Undecided, why);
+            }
+            WarningClass::Gap | WarningClass::Suspicion | WarningClass::Advice => {}
+        }
+    }
+}
+
+/// Returns the violation for a warning that describes harm.
+pub(in crate::run) fn hazard(warning: &Warning, at: Instant) -> Violation {
+    let subject = warning.component().cloned().map_or(Subject::Cluster, Subject::Component);
+    let finding = Finding::Harm { warning: Box::new(warning.clone()) };
+    Violation { subject, finding, at, events: Vec::new() }
+}
+
 /// Samples the event time of the source tasks.
-pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &SimulatedCluster) {
+pub(in crate::run) fn sample_watermarks(event_times: &mut EventTimes, cluster: &SimulatedCluster) {
     let (world, observer) = (&cluster.world, cluster.world.watcher());
     let dataflow = &observer.checkers.dataflow;
     if !dataflow.has_timers() {
@@ -91,7 +112,7 @@ fn outlasted_ttl(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<War
 }
 
 /// Collects the warnings at the end of a run.
-pub(super) fn of_run(
+pub(in crate::run) fn of_run(
     cluster: &SimulatedCluster,
     progress: &Progress,
     event_times: &EventTimes,
@@ -143,7 +164,7 @@ pub(super) fn of_run(
     }
     warnings.extend(coarse_scale(&setup.scenario, outcome));
     if reads_input {
-        warnings.extend(known_defects(setup, outcome));
+        warnings.extend(flink_defects::warnings(setup, outcome));
     }
     warnings.extend(unknown_allowed_sinks(&setup.scenario));
     let count = cluster.world.probe_hits(Probe::TransactionExpired);
@@ -226,79 +247,6 @@ fn coarse_scale(scenario: &Scenario, outcome: &RunOutcome) -> Option<Warning> {
     let (scale, fitting) = (outcome.input.scale?, scenario.scale_of_buffers()?);
     let were_full = outcome.components.iter().any(|facts| facts.all.back_pressured > OFTEN_PPM);
     (were_full && scale / 2 > fitting).then_some(Warning::CoarseScale { scale, fitting })
-}
-
-/// Warns about known Flink bugs that a script's input files can trigger. With generated rows or
-/// large files, the structure of the script alone decides.
-fn known_defects(
-    Setup { scenario, topology, log, .. }: &Setup,
-    outcome: &RunOutcome,
-) -> Vec<Warning> {
-    // Nobody will run a generated script on Flink.
-    let parsed = scenario.origin.script().filter(|_| !scenario.drew.contains_key("job"));
-    let Some(parsed) = parsed else { return Vec::new() };
-    // `is_known` stays true only if `records` contains the whole input.
-    let (script, mut records, mut is_known) = (parsed.script(), Vec::new(), true);
-    let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));
-    for table in &tables {
-        let input = table_input(scenario, topology, log, table);
-        let Some((_, table_records)) = input.filter(|(source, _)| source.file().is_some()) else {
-            is_known = false;
-            continue;
-        };
-        let mut table_records = table_records
-            .map(|(record, position)| StepRecord { table: table.clone(), position, record })
-            .peekable();
-        records.extend(table_records.by_ref().take(SEARCHED_RECORDS));
-        is_known &= table_records.peek().is_none();
-        // The script does not show whether records have microseconds, so search the whole file for
-        // them.
-        let fine = table_records.filter(|placed| fine_times_of(&placed.record).next().is_some());
-        records.extend(fine.take(SEARCHED_RECORDS));
-    }
-    // Turn each reading order into a schedule of one record per step, followed by the end of all
-    // tables.
-    let mut orders = Vec::new();
-    let has_files = is_known || !records.is_empty();
-    if has_files {
-        for records in reading_orders(records) {
-            let empty =
-                InputStep { clock: scenario.clock_epoch().as_millis(), ..InputStep::default() };
-            let step = |record| InputStep { records: vec![record], ..empty.clone() };
-            let last = InputStep { ended: tables.clone(), ..empty.clone() };
-            orders.push(Vec::from_iter(records.into_iter().map(step).chain([last])));
-        }
-    }
-    let mut defects = defects_on_any(script, &orders, is_known);
-    defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
-    // A run shows whether a race has happened. Hosted Flink does not report late records.
-    let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();
-    let may_be_late = outcome.flow.late > 0 || scenario.hosting() == Hosting::Script && differs;
-    defects.retain(|defect| may_be_late || defect.kind.effect != DefectEffect::LateRows);
-    let texts = defects.iter().map(|defect_found| {
-        (
-            parsed.place(&defect_found.location),
-            parsed.sinks_at(&[&defect_found.location]),
-            defect_found.kind.to_string(),
-        )
-    });
-    let warning = |(place, sinks, text)| Warning::FlinkDefect {
-        place: Name(format!("{place}{sinks}")),
-        defect: UserText(text),
-    };
-    SortedSet::from_iter(texts).into_iter().map(warning).collect()
-}
-
-/// Returns the order of arrival, and with several tables also the orders in which one is ahead.
-fn reading_orders(mut records: Vec<StepRecord>) -> Vec<Vec<StepRecord>> {
-    records.cold_sort_by_key(|placed| placed.record.arrival);
-    let tables = SortedSet::from_iter(records.iter().map(|placed| placed.table.clone()));
-    let ahead = tables.iter().filter(|_| tables.len() > 1).map(|table| {
-        let mut order = records.clone();
-        order.cold_sort_by_key(|placed| placed.table != *table);
-        order
-    });
-    ahead.chain([records.clone()]).collect()
 }
 
 /// Warns about fields in input files that the script's tables ignore.
@@ -562,7 +510,7 @@ fn unused_kafka_settings(Setup { topology, scenario, .. }: &Setup) -> Vec<Warnin
 }
 
 /// Warns about settings that have no effect because another job reads the topic of this one.
-pub(super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
+pub(in crate::run) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
     let Setup { scenario, topology, upstream_notes, .. } = &upstream.setup;
     let warning = |setting: String, is_of_topic: bool| Warning::UpstreamSettingUnused {
         setting: Name(setting),
@@ -587,7 +535,7 @@ pub(super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
 }
 
 /// Warns about the `input.topic.settings` that the reader's own settings replace in a shared world.
-pub(super) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
+pub(in crate::run) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
     let InputSource::Topic { settings, .. } = &reader.input.source else { return Vec::new() };
     let keys = settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0.trim()));
     keys.filter(|key| matches!(key.split('.').next(), Some("network" | "disk" | "clock")))

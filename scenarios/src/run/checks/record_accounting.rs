@@ -19,8 +19,6 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
-use super::cluster::SimulatedCluster;
-use super::setup::Setup;
 use crate::checkers::Checkers;
 use crate::outcome::account::Identity;
 use crate::outcome::record_outcomes::OutcomeEffect::{Altered, Lost, Repeated};
@@ -28,7 +26,9 @@ use crate::outcome::record_outcomes::{
     Acceptance, NO_ACKERS, OutcomeRule, RecordAccount, RecordOutcome,
 };
 use crate::outcome::results::{DeviationCause, ResultFacts};
-use crate::outcome::{Cause, RefusedOutcome, RunOutcome, Why};
+use crate::outcome::{Cause, RunOutcome, Why};
+use crate::run::cluster::SimulatedCluster;
+use crate::run::setup::Setup;
 
 /// Gathers the record outcomes of one run.
 struct Collector<'a> {
@@ -76,6 +76,7 @@ pub(super) fn check(
         for sink in setup.topology.sinks() {
             collector.add_query_losses(sink);
             collector.add_effects_of_late_rows(sink);
+            collector.add_reopened_windows(sink);
         }
         setup.topology.components().iter().for_each(|place| collector.add_failed_tuples(place));
         collector.add_repeated_rows();
@@ -105,7 +106,7 @@ pub(super) fn check(
         .iter()
         .filter(|record_outcome| record_outcome.accepted.is_none())
     {
-        outcome.findings.refused.push(refusal(&setup.scenario, record_outcome, outcome.ended));
+        outcome.findings.violations.push(refusal(record_outcome, outcome.ended));
     }
     if let Some(upstream) = &setup.topic {
         outcome.record_outcomes.adopt(&upstream.record_outcomes);
@@ -141,7 +142,7 @@ fn check_skips(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome) {
 }
 
 /// Builds the hazard for an outcome that was not accepted.
-fn refusal(scenario: &Scenario, record_outcome: &RecordOutcome, at: Instant) -> RefusedOutcome {
+fn refusal(record_outcome: &RecordOutcome, at: Instant) -> Violation {
     let ending = if record_outcome.count == 1 { "" } else { "s" };
     let finding = Finding::OutcomeRefused {
         rule: Name(record_outcome.rule.name().into()),
@@ -151,11 +152,7 @@ fn refusal(scenario: &Scenario, record_outcome: &RecordOutcome, at: Instant) -> 
         detail: record_outcome.detail.clone().map(UserText),
     };
     let subject = Subject::Component(Name(record_outcome.place.clone()));
-    RefusedOutcome {
-        hazard: Violation { subject, finding, at, events: Vec::new() },
-        follows_from_input: record_outcome.rule.follows_from_input(),
-        has_own_data: scenario.has_own_data(),
-    }
+    Violation { subject, finding, at, events: Vec::new() }
 }
 
 /// Whether a spout only triggers the `VALUES` rows of a script.
@@ -342,10 +339,7 @@ impl Collector<'_> {
         if late.iter().any(|late| late.dropped) {
             return;
         }
-        let results = outcome.results.iter().filter(|result| result.sink == sink.name);
-        let deviations = results.flat_map(|result| &result.deviations);
-        let changed = deviations.filter(|deviation| deviation.cause == DeviationCause::LateRows);
-        let rows = changed.map(|deviation| deviation.count).sum();
+        let rows = self.differing_rows(sink, &DeviationCause::LateRows);
         // Without reports, a late row can be from any partition.
         let mut origins = self.partitions(sink);
         origins.retain(|late_partition| {
@@ -358,6 +352,36 @@ impl Collector<'_> {
             is_own,
             &[sink],
         );
+    }
+
+    fn add_reopened_windows(&mut self, sink: &Component) {
+        let rows = self.differing_rows(sink, &DeviationCause::ReopenedWindows);
+        let remedy = "its operator forgets the watermark at a restart; a window table function \
+                      such as TUMBLE(TABLE ..) does not";
+        let repeated = RecordOutcome::new(OutcomeRule::ReopenedWindows, Repeated, &sink.name, rows);
+        let repeated = RecordOutcome { detail: Some(remedy.into()), ..repeated };
+        self.add_as(repeated, self.has_own_data(sink), &[sink]);
+    }
+
+    /// Returns the number of rows in which a sink differs from its batch result for a cause.
+    fn differing_rows(&self, sink: &Component, cause: &DeviationCause) -> u64 {
+        let results = self.outcome.results.iter().filter(|result| result.sink == sink.name);
+        let deviations = results.flat_map(|result| &result.deviations);
+        deviations.filter(|rows| rows.cause == *cause).map(|rows| rows.count).sum()
+    }
+
+    /// Counts the records that a violation calls lost as lost, so that both numbers agree. Those
+    /// that were lost behind their first receiver have counted as used.
+    fn add_reported_losses(&self, account: &mut RecordAccount) {
+        let losses = self.outcome.violations().iter().filter_map(|found| match found.finding {
+            Finding::RecordsWithoutEffect { records, .. } => Some(records),
+            _ => None,
+        });
+        let reported = losses.max().unwrap_or(0);
+        let without_outcome = reported.min(account.unexplained());
+        let lost_later = (reported - without_outcome).min(account.used);
+        account.used -= lost_later;
+        account.lost += without_outcome + lost_later;
     }
 
     /// Returns the reason why a loss through a failure is acceptable, if it is.
@@ -479,9 +503,14 @@ impl Collector<'_> {
                 account.lost += lost;
             }
         }
+        if self.setup.hosted_operators().is_some() {
+            // A chain of Flink that emits nothing for a record may hold it, as a local aggregate does.
+            account.used += std::mem::take(&mut account.filtered);
+        }
         if scenario.guarantee == Guarantee::AtMostOnce {
             account.lost += account.unexplained().min(self.outcome.duplicates.lost);
         }
+        self.add_reported_losses(&mut account);
         // The broker has dropped records that the job still waits for.
         let expired = self
             .record_outcomes

@@ -1,0 +1,40 @@
+//! The table of all excuses. A violation fails its run unless one of them applies.
+//!
+//! An excuse of one checker is defined beside it. Those of `progress` are in [`stalls`], and those
+//! that span several invariants in [`general`]. Each module has the evidence that its excuses read.
+
+use stormglass_verdict::excuse::ExcuseTable;
+
+use crate::checkers::checkpoints::data_loss;
+use crate::checkers::connectors::{kafka, lookups, old_transactions};
+use crate::checkers::control_plane::permanent_failure;
+
+pub(crate) mod damage;
+pub mod general;
+pub mod stalls;
+#[cfg(test)]
+mod tests;
+
+/// All excuses. The first that applies to a violation takes it.
+pub static EXCUSES: ExcuseTable = &[
+    &general::ALLOWED,
+    &kafka::BROKER_DISK_DAMAGED,
+    &lookups::REPLICA_DISK_DAMAGED,
+    &old_transactions::TRANSACTION_LOG_DAMAGED,
+    &data_loss::CHECKPOINT_DESTROYED,
+    &permanent_failure::LOSSY_NETWORK,
+    &stalls::OVERLOADED,
+    &stalls::STATE_DESTROYED,
+    &stalls::QUORUM_DESTROYED,
+    &stalls::OUTPUT_LOG_DESTROYED,
+    &stalls::NO_HEALTHY_CORE,
+    &stalls::INPUT_DESTROYED,
+    &stalls::CODE_FAILS,
+    &general::NOT_REPEATABLE,
+    &general::NOT_SIMULATED,
+    &general::FAILS_WITHOUT_FAULTS,
+    &general::OUTSIDE_MODEL,
+    &general::RUN_INCOMPLETE,
+    &general::FOLLOWS_FAILURE,
+    &general::CODE_NOT_DETERMINISTIC,
+];
