@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::executable::Folder;
 
+mod harm;
 mod job_bugs;
 #[cfg(feature = "kafka")]
 mod kafka_applications;

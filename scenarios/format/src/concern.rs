@@ -46,7 +46,8 @@ pub enum Concern {
     FlinkDefects,
     /// A file sink adds rows to a partition that it has committed.
     RowsAfterCommit,
-    /// A file sink cannot read the time of a partition, so Flink fails at each checkpoint.
+    /// A file sink cannot read the time of a partition, so Flink fails at each checkpoint. If
+    /// generated text names the partition, this is advice.
     PartitionCommitFails,
     /// A job starts from a savepoint whose open file has changed since.
     OpenFileChanged,
@@ -58,12 +59,12 @@ pub enum Concern {
     /// checkpoint.
     OutageExceedsTransactions,
     /// A recovery exceeds a time to live in an exactly-once job in Rust. The other runs have no
-    /// faults; they must agree with each other, and not with this one.
+    /// faults. If they disagree, or the job is stopped or upgraded, the run is inconclusive.
     RecoveryOutlastsTtl,
     /// A script has the shape of a defect of Flink that depends on rows, and yours are too many to
     /// search. The name of a defect accepts only that one.
     DefectsUnsearched,
-    /// A spout has emitted all its tuples before the first fault.
+    /// The spouts with most of the tuples have emitted all of them before the first fault.
     SpoutRanDry,
     /// Without state, Flink starts a source elsewhere than the run does.
     StartsElsewhere,
@@ -119,6 +120,7 @@ impl Concern {
             Self::OutageExceedsTransactions
             | Self::RecoveryOutlastsTtl
             | Self::SpoutRanDry
+            | Self::PartitionCommitFails
             | Self::GivesUp => ConcernScope::WrittenJobs,
             Self::OpenFileChanged
             | Self::OpenFileAbandoned
@@ -126,10 +128,9 @@ impl Concern {
             | Self::StartsElsewhere
             | Self::OffsetsNotCommitted
             | Self::RetriesEnded => ConcernScope::FlinkJobs,
-            Self::FlinkDefects
-            | Self::DefectsUnsearched
-            | Self::RowsAfterCommit
-            | Self::PartitionCommitFails => ConcernScope::OwnRows,
+            Self::FlinkDefects | Self::DefectsUnsearched | Self::RowsAfterCommit => {
+                ConcernScope::OwnRows
+            }
         }
     }
 

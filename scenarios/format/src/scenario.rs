@@ -42,6 +42,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stormglass_api::ids::Partition;
 use stormglass_api::operators::audit::KeySample;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::control::RestartStrategy;
@@ -376,6 +377,11 @@ impl Scenario {
     /// Whether a seed has drawn the whole job, so that nobody will run it anywhere else.
     pub fn is_generated_job(&self) -> bool {
         self.drew.contains_key("job")
+    }
+
+    /// Whether a partition [holds the user's own data](Self::is_own_data).
+    pub fn is_own_partition(&self, partition: Partition) -> bool {
+        self.is_own_data(self.place_of(partition).settings)
     }
 
     /// Whether any topic [holds the user's own data](Self::is_own_data).

@@ -2,6 +2,7 @@
 
 use stormglass_format::allowance::OutcomeRule;
 use stormglass_format::budget::Name;
+use stormglass_format::scenario::Operation;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::time::Instant;
@@ -35,10 +36,15 @@ pub(crate) struct OutsideModel {
 pub(super) const ALLOWED: Excuse = Excuse {
     name: "allowed",
     covers: &[Invariant::Hazard],
-    rule: "`--allow` names the warning, everywhere or at its component.",
+    rule: "`--allow` names the warning, everywhere or at its component, or the harm of an upgrade.",
     effect: Effect::Permitted(|violation, findings| {
-        let Finding::Harm { warning } = &violation.finding else { return false };
-        findings.evidence.all().any(|Allowed(entries)| warning.is_allowed(entries))
+        findings.evidence.all().any(|Allowed(entries)| match &violation.finding {
+            Finding::Harm { warning } => warning.is_allowed(entries),
+            Finding::UpgradeHarmed { .. } => {
+                entries.iter().any(|entry| entry == Operation::UPGRADE_HAZARD)
+            }
+            _ => false,
+        })
     }),
 };
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stormglass_api::ids::Partition;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
@@ -101,12 +102,17 @@ pub(super) fn add_files(cluster: &SimulatedCluster, progress: &Progress, outcome
     let (job, is_finished) = (&parsed.script().job, progress.complete_at.is_some());
     for rows in &mut outcome.rows {
         if setup.savepoint.is_none() && setup.deployment() == 0 && setup.has_all_rows(&rows.sink) {
+            let sink = setup.topology.find(&rows.sink).expect("rows belong to sinks");
+            let upstream = cluster.world.watcher().checkers.dataflow.upstream(sink);
+            let mut partitions = upstream.flat_map(|component| component.partitions.clone());
+            let has_own_rows = partitions.any(|id| setup.scenario.is_own_partition(Partition(id)));
             outcome.warnings.extend(log.add_files(
                 rows,
                 job,
                 &setup.topology,
                 &setup.log,
                 is_finished,
+                has_own_rows,
             ));
         }
     }

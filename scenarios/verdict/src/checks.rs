@@ -269,12 +269,13 @@ named! {
     MetadataIgnored { table: Name, column: Name, place: Name }:
         "metadata column `{column}` of table {table} does not get the values in {place}: a line \
         sets only the timestamp and the headers of its record, with values of the column's type",
-    /// A file sink has added rows to a partition that its watermark had committed.
-    RowsAfterCommit { sink: Name, rows: u64, file: Name }:
+    /// A file sink has added rows to a partition that its watermark had committed. With
+    /// `is_generated`, only generated rows are to blame.
+    RowsAfterCommit { sink: Name, rows: u64, file: Name, is_generated: bool }:
         "{sink} shows {rows:row} after the commit of their partition, first in {file}: a reader \
         that starts at the commit misses them; raise `sink.partition-commit.delay`",
     /// A file sink cannot tell when to commit a partition.
-    PartitionCommitFails { sink: Name, error: UserText }:
+    PartitionCommitFails { sink: Name, error: UserText, is_generated: bool }:
         "with these rows, Flink fails at a checkpoint of {sink}: {error}",
     /// A setting of the sink system has no effect on this job.
     SettingUnused { setting: Name, is_database: bool }:

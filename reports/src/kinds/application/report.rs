@@ -317,7 +317,7 @@ impl<'a> ApplicationReport<'a> {
             "plan": outcome.plan,
             "finding": finding,
             "inconclusive": inconclusive,
-            "excused": self.run.partly_compared,
+            "partly_compared": self.run.partly_compared,
             "excuses": self.run.excuses,
             "allowed": allowed,
             "account": account,

@@ -136,7 +136,7 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         reason: reason.why.name().to_string(),
         why: names.inconclusive_reason(reason),
         proofs: reason.proofs.iter().map(describe_proof).collect(),
-        gave_up: has_given_up_early(report, reason),
+        gave_up: has_given_up_early(report),
     });
     let mut fault_phases = Vec::new();
     for fault in outcome.faults.iter().filter(|fault| fault.took_effect) {
@@ -180,14 +180,18 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
 }
 
 /// Whether the job has ended for good, although its settings should have survived the faults.
-fn has_given_up_early(report: &Report<'_>, reason: &InconclusiveReason) -> bool {
+fn has_given_up_early(report: &Report<'_>) -> bool {
+    let outcome = report.outcome;
     let concern = Concern::GivesUp;
-    let is_early = match reason.why {
-        Why::JobFailed { failures, .. } => failures > report.outcome.effective_faults() as u64,
+    // The last failure has no restart that names its fault.
+    let harmful = BTreeSet::from_iter(outcome.restarts.iter().filter_map(|restart| restart.fault));
+    let faults = outcome.effective_faults().min(harmful.len() + 1);
+    let is_early = |reason: &InconclusiveReason| match reason.why {
+        Why::JobFailed { failures, .. } => failures > faults as u64,
         Why::CodeFails { .. } => true,
         _ => false,
     };
-    is_early
+    outcome.findings.inconclusive_reasons.iter().any(is_early)
         && concern.scope().includes(report.scenario)
         && !concern.is_allowed(None, &report.scenario.allow_hazards)
 }

@@ -301,7 +301,10 @@ impl CheckedRun {
         let (_, Findings { mut violations, excused, inconclusive_reasons, .. }) =
             decide(findings, EXCUSES);
         let mut places = BTreeSet::new();
-        violations.retain(|finding| places.insert(finding.signature().component));
+        violations.retain(|finding| {
+            let place = finding.signature().component;
+            place.is_empty() || places.insert(place)
+        });
         let mut violations = violations.into_iter();
         let mut allowed = Vec::new();
         for RecordOutcome { place, rule, count, accepted, .. } in record_outcomes.rules {

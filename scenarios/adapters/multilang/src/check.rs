@@ -248,10 +248,7 @@ fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Inco
         .iter()
         .filter(|entry| entry.rule == OutcomeRule::FailedTuples);
     outcome.record_outcomes.rules.extend(failed_tuples.cloned());
-    // This run has the warnings of the baseline, too, and they leave its rows comparable.
-    let is_harm = |found: &Violation| matches!(found.finding, Finding::Harm { .. });
-    let has_reasons = !baseline.findings.inconclusive_reasons.is_empty();
-    if has_reasons || !baseline.violations().iter().all(is_harm) {
+    if !is_comparable(&baseline) {
         outcome.findings.adopt_fault_free(baseline.findings);
         return Ok(());
     }
@@ -273,14 +270,28 @@ fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Inco
     Ok(())
 }
 
-/// Warns of each external spout that emits its last tuple before the first fault.
+/// Whether a run without faults gives the expected rows. Its warnings of harm are also those of the
+/// run with faults.
+fn is_comparable(baseline: &RunOutcome) -> bool {
+    let is_harm = |found: &Violation| matches!(found.finding, Finding::Harm { .. });
+    baseline.findings.inconclusive_reasons.is_empty() && baseline.violations().iter().all(is_harm)
+}
+
+/// Warns of each external spout that emits its last tuple before the first fault. Spouts that have
+/// only a small part of the input, such as a configuration, may do so.
 fn warn_of_exhausted_spouts(setup: &Setup, baseline: &RunOutcome, outcome: &mut RunOutcome) {
     let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
+    let mut warnings = Vec::new();
+    let mut untested = 0;
     for spout in setup.topology.spouts().filter(|spout| spout.is_external) {
         let (tuples, last_taken) = journal(baseline).taken(spout);
         if first_fault.is_some_and(|fault| last_taken < fault) {
-            outcome.warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
+            warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
+            untested += tuples;
         }
+    }
+    if untested * 2 >= baseline.flow.records {
+        outcome.warnings.extend(warnings);
     }
 }
 
@@ -329,7 +340,7 @@ fn compare_rows(
         }
         // If other delays alone violate the guarantee, the faults cannot be blamed.
         let depends_on_timing = match &other_delays {
-            Some(other) if other.findings.is_empty() => {
+            Some(other) if is_comparable(other) => {
                 let counts = Anomalies::between(expected, &other.rows[index]).counts;
                 violates_guarantee(setup, &mut RecordOutcomes::default(), sink, counts, None)
             }

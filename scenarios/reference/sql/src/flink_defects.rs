@@ -4,19 +4,23 @@ use std::cell::Cell;
 
 use stormglass_api::component::Record;
 use stormglass_api::time::BEGINNING;
-use stormglass_flink_rules::{DefectInput, FlinkDefect, TimedChange, find_defects};
+use stormglass_flink_rules::{
+    DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, find_kinds,
+};
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::decode_kind;
 use stormglass_sql_plan::Script;
 use stormglass_sql_plan::job::{Insert, Job};
 use stormglass_sql_plan::physical::build_part;
-use stormglass_sql_plan::relation::Relation;
+use stormglass_sql_plan::relation::{Operator, Relation};
 
 use crate::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
 
 /// Maximum number of an operator's changes that are searched. With more, the plan alone decides.
 const MAX_CHANGES: usize = 2_000;
+/// The same for a suspected defect, in a query without a join. The tests of joins try all pairs.
+const MAX_CHANGES_OF_SUSPECTS: usize = 2_000_000;
 
 /// One input of a job, as a sequence of steps that each deliver some records.
 struct SteppedInput<'a> {
@@ -43,15 +47,19 @@ pub struct DefectsShown {
 }
 
 /// Separates the defects that the rows in one of `orders` trigger from those that only match the
-/// shape of the script.
-pub fn defects_shown_by(script: &Script, orders: &[Vec<InputStep>]) -> DefectsShown {
+/// shape of the script. Looks only for the `suspects`.
+pub fn defects_shown_by(
+    script: &Script,
+    orders: &[Vec<InputStep>],
+    suspects: &[&'static DefectKind],
+) -> DefectsShown {
     let has_seen_all = Cell::new(true);
     let search = |steps: &[InputStep]| {
         let input = SteppedInput { job: &script.job, steps };
-        find_defects(script, &[Some(&KnownPart { input, has_seen_all: &has_seen_all })])
+        find_kinds(script, &[Some(&KnownPart { input, has_seen_all: &has_seen_all })], suspects)
     };
     let of_shape = search(&[]);
-    let mut depending_on_rows = find_defects(script, &[None]);
+    let mut depending_on_rows = find_kinds(script, &[None], suspects);
     let mut met = Vec::from_iter(orders.iter().flat_map(|steps| search(steps)));
     for defects in [&mut depending_on_rows, &mut met] {
         defects.retain(|defect| !of_shape.contains(defect));
@@ -61,7 +69,9 @@ pub fn defects_shown_by(script: &Script, orders: &[Vec<InputStep>]) -> DefectsSh
 
 impl DefectInput for KnownPart<'_> {
     fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
-        let changes = self.input.changes(insert, part);
+        let has_join = insert.relation.any(&|part| matches!(part.operator, Operator::Join { .. }));
+        let limit = if has_join { MAX_CHANGES } else { MAX_CHANGES_OF_SUSPECTS };
+        let changes = self.input.changes_within(insert, part, limit);
         if changes.is_none() && !self.input.steps.is_empty() {
             self.has_seen_all.set(false);
         }
@@ -98,9 +108,14 @@ fn watermark_of(table: &Table, placed: &StepRecord) -> Option<i64> {
     Some(rows.last()?.1[time].as_int()?.saturating_sub(delay))
 }
 
-impl DefectInput for SteppedInput<'_> {
+impl SteppedInput<'_> {
     /// Runs the subquery `part` as a job of its own, without the crashes, and returns its changes.
-    fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
+    fn changes_within(
+        &self,
+        insert: &Insert,
+        part: &Relation,
+        limit: usize,
+    ) -> Option<Vec<TimedChange>> {
         let topology = build_part(self.job, insert, part)?;
         let (mut driver, mut changes) = (ScheduleDriver::new(self.job, &topology), Vec::new());
         let tables = part.scanned_tables().into_iter().map(|index| &self.job.tables[index]);
@@ -121,11 +136,17 @@ impl DefectInput for SteppedInput<'_> {
                 let kind = decode_kind(&row.remove(0));
                 changes.push(TimedChange { kind, row, step, watermark });
             }
-            if changes.len() > MAX_CHANGES {
+            if changes.len() > limit {
                 return None;
             }
         }
         Some(changes)
+    }
+}
+
+impl DefectInput for SteppedInput<'_> {
+    fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
+        self.changes_within(insert, part, MAX_CHANGES)
     }
 
     fn records(&self, table: &str) -> Vec<&Record> {

@@ -113,10 +113,19 @@ pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
 /// differ only in how the records of their tables are interleaved. An unknown input must come
 /// first.
 pub fn find_defects(script: &Script, inputs: &[Option<&dyn DefectInput>]) -> Vec<FlinkDefect> {
+    find_kinds(script, inputs, &Vec::from_iter(DefectKind::all()))
+}
+
+/// Like [`find_defects`], for some kinds only.
+pub fn find_kinds(
+    script: &Script,
+    inputs: &[Option<&dyn DefectInput>],
+    kinds: &[&'static DefectKind],
+) -> Vec<FlinkDefect> {
     let (mut defects, needs_input) = (Vec::new(), Cell::new(true));
     let inserts = script.job.inserts.iter();
     for mut site in inserts.flat_map(|insert| Site::all(script, insert, &needs_input)) {
-        for kind in DefectKind::all().filter(|kind| kind.affects(script.job.version)) {
+        for kind in kinds.iter().copied().filter(|kind| kind.affects(script.job.version)) {
             // A test sets `needs_input` when it looks at the input. If it did not, its result is
             // the same for all inputs, so the remaining ones are skipped.
             needs_input.set(true);

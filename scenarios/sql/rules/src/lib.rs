@@ -13,8 +13,8 @@
 
 pub use crate::copied_keys::{CopiedKey, copied_keys};
 pub use crate::defects::{
-    DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, fine_times_of,
-    flink_defects, stubs,
+    DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, find_kinds,
+    fine_times_of, flink_defects, stubs,
 };
 pub use crate::excerpt::effective_text;
 pub use crate::growth::{StateGrowth, state_growth};

@@ -216,6 +216,7 @@ impl<'a> SqlCheck<'a> {
             late_inputs: self.late_inputs(sink, &rules),
             rules,
             is_fully_audited: self.run.is_fully_audited(sink),
+            has_reset_event_time: self.run.has_reset_event_time(),
             exact_records: self.run.exact_records(sink),
             last_timers: if lacks_last_timers { self.run.waiting_keys(sink) } else { Vec::new() },
         };
@@ -310,7 +311,7 @@ impl<'a> SqlCheck<'a> {
     }
 
     fn is_own(&self, input: &ReadPartition<'_>) -> bool {
-        self.run.scenario.is_own_data(self.run.scenario.place_of(input.partition).settings)
+        self.run.scenario.is_own_partition(input.partition)
     }
 
     /// Whether a sum would come close to overflowing its type, if it kept growing as it does over

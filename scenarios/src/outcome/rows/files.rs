@@ -20,6 +20,8 @@ use stormglass_reference_sql::sink_files::SinkFiles;
 use stormglass_sim::time::Instant;
 use stormglass_sql_plan::TableConnector;
 use stormglass_sql_plan::job::Job;
+use stormglass_sql_plan::relation::Relation;
+use stormglass_sql_plan::relation::upsert_keys::{columns_read, projection};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
@@ -109,6 +111,7 @@ impl CheckpointLog {
         topology: &Topology,
         log: &InputLog,
         is_finished: bool,
+        has_own_rows: bool,
     ) -> Option<Warning> {
         let inserts = || job.inserts.iter().filter(|insert| insert.sink == rows.sink);
         // Results that a watermark fires can miss the checkpoint that covers the record which
@@ -134,7 +137,15 @@ impl CheckpointLog {
         let SinkFiles { files, failure } = SinkFiles::of(job, target, &steps, &changes)?;
         let sink = Name(rows.sink.clone());
         if let Some((_, error)) = failure {
-            return Some(Warning::PartitionCommitFails { sink, error: UserText(error.0) });
+            let partition = &job.tables[target].description.partitioned_by;
+            let is_generated = !has_own_rows
+                && inserts()
+                    .any(|insert| partition.iter().any(|at| has_input_text(&insert.relation, *at)));
+            return Some(Warning::PartitionCommitFails {
+                sink,
+                error: UserText(error.0),
+                is_generated,
+            });
         }
         for file in &files {
             file.lines.iter().for_each(|line| rows.changes[*line].at = times[file.step]);
@@ -143,7 +154,17 @@ impl CheckpointLog {
         let mut late = files.into_iter().filter(|file| file.is_late).peekable();
         let file = Name(late.peek()?.path.clone());
         let rows = late.map(|file| file.lines.len() as u64).sum();
-        Some(Warning::RowsAfterCommit { sink, rows, file })
+        Some(Warning::RowsAfterCommit { sink, rows, file, is_generated: !has_own_rows })
+    }
+}
+
+/// Whether a column can contain text of the input, and not only text that the query formats.
+fn has_input_text(relation: &Relation, column: usize) -> bool {
+    match projection(relation) {
+        Some(row) => {
+            columns_read(&row[column]).iter().any(|at| has_input_text(&relation.inputs[0], *at))
+        }
+        None => relation.columns[column].ty.is_text(),
     }
 }
 

@@ -180,8 +180,7 @@ impl Collector<'_> {
     }
 
     fn is_own(&self, partition: u16) -> bool {
-        let scenario = &self.setup.scenario;
-        scenario.is_own_data(scenario.place_of(Partition(partition)).settings)
+        self.setup.scenario.is_own_partition(Partition(partition))
     }
 
     fn has_own_data(&self, place: &Component) -> bool {

@@ -33,7 +33,7 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
-use crate::outcome::{Cause, DEAD_LETTERS, RestartFacts, RunOutcome, Why};
+use crate::outcome::{Cause, DEAD_LETTERS, InconclusiveReason, RestartFacts, RunOutcome, Why};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::inspect::{fields, repetition};
 use crate::run::setup::{Setup, Upstream, table_input};
@@ -61,12 +61,16 @@ pub(in crate::run) fn classify(scenario: &Scenario, outcome: &mut RunOutcome) {
         match warning.class(scenario) {
             WarningClass::Harm => outcome.findings.violations.push(hazard(warning, outcome.ended)),
             WarningClass::Gap if !warning.is_allowed(&scenario.allow_hazards) => {
-                let why = Why::Gap { warning: Box::new(warning.clone()) };
-                outcome.findings.mark_inconclusive(Cause::Undecided, why);
+                outcome.findings.inconclusive_reasons.push(gap(warning));
             }
             WarningClass::Gap | WarningClass::Suspicion | WarningClass::Advice => {}
         }
     }
+}
+
+/// Returns a warning as the reason for an inconclusive verdict.
+pub(in crate::run) fn gap(warning: &Warning) -> InconclusiveReason {
+    InconclusiveReason::new(Cause::Undecided, Why::Gap { warning: Box::new(warning.clone()) })
 }
 
 /// Returns the violation for a warning that describes harm.

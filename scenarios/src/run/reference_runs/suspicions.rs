@@ -1,6 +1,7 @@
 //! Settles the warnings of the class `suspicion`, each by further runs.
 //!
-//! A suspicion that they confirm is a hazard. Any other stays a warning.
+//! A suspicion that they confirm is a hazard, and one that they refute stays a warning. If they do
+//! neither, the run is inconclusive.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +9,26 @@ use stormglass_api::topology::Component;
 use stormglass_format::concern::WarningClass;
 use stormglass_format::plan::{Fork, PlannedAction, PlannedFault, Trigger};
 use stormglass_format::scenario::{
-    EventKind, Guarantee, PlannedEventTrigger, Target, TriggerEvent,
+    EventKind, Guarantee, Operation, PlannedEventTrigger, Target, TriggerEvent,
 };
 use stormglass_inputs::rows::PublishedRow;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::Warning;
-use stormglass_verdict::finding::{Finding, Violation};
+use stormglass_verdict::finding::Finding;
 
 use crate::outcome::RunOutcome;
 use crate::outcome::rows::{RowRecording, SinkRows};
 use crate::run::checks::warnings;
 use crate::run::setup::{RecordOptions, Setup};
 
-/// Reports each suspicion of an otherwise passing run that further runs confirm.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Answer {
+    Refuted,
+    Open,
+    Confirmed,
+}
+
+/// Makes the further runs for each suspicion of an otherwise passing run.
 pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
     if origin.record.skips_repetitions || !outcome.findings.is_empty() {
         return;
@@ -31,15 +39,25 @@ pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
         if !is_suspicion || warning.is_allowed(&scenario.allow_hazards) {
             continue;
         }
-        let is_confirmed = match warning {
-            Warning::OutageExceedsTransactions { .. } => crash_expires_outputs(origin),
-            Warning::RecoveryOutlastsTtl { .. } => {
-                !outcome.is_short_trial && faults_change_rows(origin)
+        let answer = match warning {
+            Warning::OutageExceedsTransactions { .. } => {
+                let sinks = origin.topology.sinks().filter(|sink| sink.has_transactions());
+                sinks
+                    .map(|sink| crash_expires_outputs(origin, sink))
+                    .max()
+                    .unwrap_or(Answer::Refuted)
             }
+            // The whole runs of the campaign settle it.
+            Warning::RecoveryOutlastsTtl { .. } if outcome.is_short_trial => continue,
+            Warning::RecoveryOutlastsTtl { .. } => faults_change_rows(origin),
             _ => unreachable!("no run settles `{}`", warning.name()),
         };
-        if is_confirmed {
-            outcome.findings.violations.push(warnings::hazard(warning, outcome.ended));
+        match answer {
+            Answer::Refuted => {}
+            Answer::Open => outcome.findings.inconclusive_reasons.push(warnings::gap(warning)),
+            Answer::Confirmed => {
+                outcome.findings.violations.push(warnings::hazard(warning, outcome.ended));
+            }
         }
     }
 }
@@ -52,10 +70,7 @@ fn run_alone(setup: Setup, rows: RowRecording) -> RunOutcome {
 
 /// Whether the job's own delays lose outputs, if a sink crashes between a checkpoint and its
 /// commit. A long enough fault outlasts any timeout, so the run's other faults are left out.
-fn crash_expires_outputs(origin: &Setup) -> bool {
-    let Some(sink) = origin.topology.sinks().find(|sink| Component::has_transactions(sink)) else {
-        return false;
-    };
+fn crash_expires_outputs(origin: &Setup, sink: &Component) -> Answer {
     let completion = TriggerEvent::Observed(EventKind::CheckpointCompleted);
     let mut trigger = PlannedEventTrigger::new(completion, 1);
     // The first checkpoints may have no outputs.
@@ -67,24 +82,43 @@ fn crash_expires_outputs(origin: &Setup) -> bool {
         target: Target::WorkerOf(sink.name.to_string()),
         resolved: None,
     });
-    let is_loss = |found: &Violation| matches!(found.finding, Finding::OutputsExpired { .. });
-    run_alone(setup, RowRecording::None).violations().iter().any(is_loss)
+    let outcome = run_alone(setup, RowRecording::None);
+    if outcome.violations().iter().any(|found| is_expiry(&found.finding)) {
+        Answer::Confirmed
+    } else if outcome.findings.is_empty() {
+        Answer::Refuted
+    } else {
+        Answer::Open
+    }
+}
+
+fn is_expiry(finding: &Finding) -> bool {
+    match finding {
+        Finding::Submitted { finding, .. } => is_expiry(finding),
+        _ => matches!(finding, Finding::OutputsExpired { .. }),
+    }
 }
 
 /// Whether an exactly-once job ends with other rows than those on which two fault-free runs agree.
-fn faults_change_rows(origin: &Setup) -> bool {
-    // A fault can move the point at which an operation stops the job.
-    if origin.scenario.guarantee != Guarantee::ExactlyOnce || !origin.plan.operations.is_empty() {
-        return false;
+fn faults_change_rows(origin: &Setup) -> Answer {
+    if origin.scenario.guarantee != Guarantee::ExactlyOnce {
+        return Answer::Refuted;
+    }
+    // A fault can move the point of a stop, and a run without faults has an upgrade's downtime too.
+    let mut operations = origin.plan.operations.iter().map(|planned| &planned.operation);
+    if origin.upgrade.is_some()
+        || operations.any(|operation| matches!(operation, Operation::StopWithSavepoint { .. }))
+    {
+        return Answer::Open;
     }
     let fault_free = origin.clone().without_faults();
     let expected = tables(fault_free.clone());
     if tables(origin.clone()) == expected {
-        return false;
+        return Answer::Refuted;
     }
     let mut with_other_delays = fault_free;
     with_other_delays.plan.forks = vec![Fork { at: Instant::ZERO, n: 1 }];
-    tables(with_other_delays) == expected
+    if tables(with_other_delays) == expected { Answer::Confirmed } else { Answer::Open }
 }
 
 fn tables(setup: Setup) -> Vec<BTreeMap<PublishedRow, i64>> {

@@ -393,8 +393,8 @@ fn persistent_subject(warning: &Warning) -> Option<&str> {
     }
 }
 
-/// Reports each state that is wrong after an upgrade without any error: as a hazard, or as a
-/// warning if that is allowed or the run has another failure. An unknown effect makes the run
+/// Reports each state that is wrong after an upgrade without any error: as a hazard, unless the
+/// guarantee permits it, and as a warning if it is accepted. An unknown effect makes the run
 /// inconclusive.
 pub(crate) fn report_anomalies(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
     let (setup, scenario) = (&cluster.setup, &cluster.setup.scenario);
@@ -433,11 +433,13 @@ pub(crate) fn report_anomalies(cluster: &SimulatedCluster, outcome: &mut RunOutc
             && !is_exactly_once;
         let [effect, component, state] = [state.effect.name(), &state.component, &state.state]
             .map(|text| Name(text.to_string()));
-        if is_allowed || is_within_guarantee || !outcome.findings.is_empty() {
+        if is_allowed || is_within_guarantee {
+            let [effect, component, state] = [&effect, &component, &state].map(Name::clone);
             let warning = Warning::UpgradeAnomaly { effect, component, state };
             outcome.warnings.retain(|known| *known != warning);
             outcome.warnings.push(warning);
-        } else {
+        }
+        if !is_within_guarantee {
             let subject = Subject::Component(component.clone());
             let finding = Finding::UpgradeHarmed { effect, owner: component, state };
             let violation = Violation { subject, finding, at, events: Vec::new() };

@@ -18,9 +18,7 @@ impl Warning {
     /// Returns the narrowest name with which `--allow` accepts the warning; `None` for advice.
     pub fn allowance(&self) -> Option<&str> {
         match self {
-            Warning::FlinkDefectMet { kind, .. } | Warning::FlinkDefectUnsearched { kind, .. } => {
-                Some(&kind.0)
-            }
+            Warning::FlinkDefectMet { kind, .. } => Some(&kind.0),
             _ => self.concern().map(Concern::name),
         }
     }
@@ -28,7 +26,13 @@ impl Warning {
     /// Whether one of the `entries` of `--allow` accepts the warning.
     pub fn is_allowed(&self, entries: &[String]) -> bool {
         let place = self.component().map(|name| name.0.as_str());
-        self.concern().is_some_and(|concern| concern.is_allowed(place, entries))
+        let accepts_defect = match self {
+            Warning::FlinkDefectMet { kind, .. } | Warning::FlinkDefectUnsearched { kind, .. } => {
+                entries.contains(&kind.0) || Concern::FlinkDefects.is_allowed(place, entries)
+            }
+            _ => false,
+        };
+        accepts_defect || self.concern().is_some_and(|concern| concern.is_allowed(place, entries))
     }
 
     /// Returns the component of a warning that is no advice, if it is about one.
@@ -61,6 +65,8 @@ impl Warning {
             Warning::TransactionsLeft { .. } => Concern::TransactionsLeft,
             Warning::FlinkDefectMet { .. } => Concern::FlinkDefects,
             Warning::FlinkDefectUnsearched { .. } => Concern::DefectsUnsearched,
+            Warning::RowsAfterCommit { is_generated: true, .. }
+            | Warning::PartitionCommitFails { is_generated: true, .. } => return None,
             Warning::RowsAfterCommit { .. } => Concern::RowsAfterCommit,
             Warning::PartitionCommitFails { .. } => Concern::PartitionCommitFails,
             Warning::OpenFileChanged { .. } => Concern::OpenFileChanged,

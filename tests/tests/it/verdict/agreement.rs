@@ -55,7 +55,8 @@ fn assert_outputs_agree(setup: &Setup, outcome: &RunOutcome) {
             let names = names.filter(|name| !name.is_empty()).map(String::from);
             assert_eq!(BTreeSet::from_iter(names), invariants, "{output}");
         }
-        assert!(matches(r"lost ([\d,]+) records?, at", &output).is_subset(&lost), "{output}");
+        let shown = matches(r"lost ([\d,]+) records?, at", &output);
+        assert!(shown.is_subset(&lost) && shown.is_empty() == lost.is_empty(), "{output}");
         for offset in matches(r"\bp\d+@(\d+)", &output) {
             assert!(offset.parse::<u64>().unwrap() < longest, "offset {offset}: {output}");
         }

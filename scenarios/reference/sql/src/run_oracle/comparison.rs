@@ -59,6 +59,8 @@ pub struct SinkRun {
     pub rules: Vec<BoltRule>,
     /// Whether `rules` are those of all keys.
     pub is_fully_audited: bool,
+    /// Whether a restart has reset the watermarks.
+    pub has_reset_event_time: bool,
     /// `None` if not all late inputs are known.
     pub late_inputs: Option<Vec<LateInputs>>,
     pub processing: Processing,
@@ -332,7 +334,7 @@ impl<'a> InputComparison<'a> {
         }
         if has_acted(&run.rules, Rule::LateRow) || has_acted(&run.rules, Rule::LateVersion) {
             if run.processing == Processing::ExactlyOnce {
-                self.take_repeated_results(rows, sink, batch_result);
+                self.take_repeated_results(rows, sink, batch_result, run);
             }
             rows.take_within(&DeviationCause::LateRows, || {
                 let known = run.late_inputs.as_ref().and_then(|late| reach.of_late_inputs(late));
@@ -365,6 +367,7 @@ impl<'a> InputComparison<'a> {
         rows: &mut Attribution<'_>,
         sink: &SinkOracle,
         batch_result: &BatchResult,
+        run: &SinkRun,
     ) {
         let is_broken = |table: usize| self.broken_keys[table].kind.is_some();
         let has_own_cause = sink.hazard(HazardKind::NonDeterministic).is_some()
@@ -379,7 +382,7 @@ impl<'a> InputComparison<'a> {
                 && bolt.timing.watermark_slot.is_some()
         });
         let forgets_watermark = last_timed.is_some_and(|bolt| !bolt.timing.saves_watermark);
-        let cause = if forgets_watermark {
+        let cause = if forgets_watermark && run.has_reset_event_time {
             DeviationCause::ReopenedWindows
         } else {
             DeviationCause::RepeatedResults

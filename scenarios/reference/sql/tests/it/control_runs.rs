@@ -39,6 +39,7 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
         rules: vec![BoltRule { bolt: "t".into(), applied }],
         late_inputs: None,
         is_fully_audited: true,
+        has_reset_event_time: false,
         exact_records: RecordsBySpout::new(),
         last_timers: Vec::new(),
         processing: Processing::ExactlyOnce,

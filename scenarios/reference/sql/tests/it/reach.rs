@@ -40,6 +40,7 @@ fn run_without_rows() -> SinkRun {
         late_inputs: None,
         processing: Processing::ExactlyOnce,
         is_fully_audited: true,
+        has_reset_event_time: false,
         exact_records: RecordsBySpout::new(),
         last_timers: Vec::new(),
     }

@@ -36,7 +36,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         is_at: |site| {
             let zone = site.insert.settings.time_zone.as_deref().and_then(Zone::find);
             zone.is_some_and(|zone| zone_offsets(zone) != [0, 0])
-                && has_part(site, &extracts_epoch_of_instant)
+                && evaluates(site, &extracts_epoch_of_instant)
         },
         ..WRONG_ROWS
     },
@@ -133,6 +133,11 @@ pub(super) const DEFECTS: &[DefectKind] = &[
 /// Whether `predicate` holds for any subexpression that the operator evaluates.
 pub(super) fn has_part(site: &Site<'_>, predicate: &dyn Fn(&Expression) -> bool) -> bool {
     site.expressions().iter().any(|expr| expr.any_part(predicate))
+}
+
+/// Like [`has_part`], for a defect that any row triggers.
+pub(super) fn evaluates(site: &Site<'_>, predicate: &dyn Fn(&Expression) -> bool) -> bool {
+    has_part(site, predicate) && any_row(site, &|_| true).unwrap_or(true)
 }
 
 /// Whether `test` can hold for a row over which the operator evaluates its expressions.

@@ -10,7 +10,7 @@ use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_plan::SqlType;
 
-use super::functions::{arguments, has_part, reads};
+use super::functions::{arguments, evaluates, has_part, reads};
 use super::kind::{DefectEffect, DefectKind, WRONG_ROWS};
 use super::site::Site;
 
@@ -67,7 +67,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "reading a key from the result of MAP_UNION or MAP_FROM_ARRAYS fails the job \
                   with a ClassCastException",
         remedy: "read from the arguments, as in COALESCE(b[key], a[key])",
-        is_at: |site| has_part(site, &reads_built_map),
+        is_at: |site| evaluates(site, &reads_built_map),
         ..WRONG_ROWS
     },
     DefectKind {
@@ -75,7 +75,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         message: "the seconds of a DATE and the months between two TIME values are arbitrary \
                   numbers",
         remedy: "use a TIMESTAMP column",
-        is_at: |site| has_part(site, &reads_missing_field),
+        is_at: |site| evaluates(site, &reads_missing_field),
         ..WRONG_ROWS
     },
     DefectKind {

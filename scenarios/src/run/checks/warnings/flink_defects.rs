@@ -15,6 +15,8 @@ use crate::run::setup::{Setup, table_input};
 
 /// Maximum number of records per file that are searched for the triggers of defects.
 const SEARCHED_RECORDS: usize = 1_000;
+/// The same for the defects whose shape the script has.
+const RECORDS_FOR_SUSPECTS: usize = 1_000_000;
 
 /// The records of a script's input files that are searched.
 struct SearchedInput {
@@ -33,10 +35,9 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
         return Vec::new();
     };
     let script = parsed.script();
-    let input = SearchedInput::of(setup, script);
+    let input = SearchedInput::of(setup, script, SEARCHED_RECORDS);
     let is_complete = !input.has_generated_rows && !input.is_cut_short;
     let mut defects = defects_on_any(script, &input.orders, is_complete);
-    defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
     // A run shows whether a race has happened. Hosted Flink does not report late records.
     let is_hosted = scenario.hosting() == Hosting::Script;
     let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();
@@ -49,8 +50,11 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
     };
     let mut met = Vec::new();
     let mut unsearched = Vec::new();
-    if defects.iter().any(is_unseen_harm) && !input.orders.is_empty() {
-        let shown = defects_shown_by(script, &input.orders);
+    let suspects = defects.iter().filter(|defect| is_unseen_harm(defect));
+    let suspects = Vec::from_iter(suspects.map(|defect| defect.kind));
+    if !suspects.is_empty() && !input.orders.is_empty() {
+        let input = SearchedInput::of(setup, script, RECORDS_FOR_SUSPECTS);
+        let shown = defects_shown_by(script, &input.orders, &suspects);
         met = shown.met;
         if input.is_cut_short || !shown.has_seen_all {
             unsearched = shown.depending_on_rows;
@@ -68,6 +72,8 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
             Warning::FlinkDefectMet { place, sink, kind, defect }
         } else if is_unseen_harm(found) && unsearched.contains(found) {
             Warning::FlinkDefectUnsearched { place, sink, kind, defect }
+        } else if found.kind.is_allowed(&scenario.allow_hazards) {
+            continue;
         } else {
             Warning::FlinkDefect { place, defect }
         };
@@ -79,7 +85,8 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
 }
 
 impl SearchedInput {
-    fn of(Setup { scenario, topology, log, .. }: &Setup, script: &Script) -> SearchedInput {
+    fn of(setup: &Setup, script: &Script, records_per_file: usize) -> SearchedInput {
+        let Setup { scenario, topology, log, .. } = setup;
         let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));
         let mut searched =
             SearchedInput { orders: Vec::new(), has_generated_rows: false, is_cut_short: false };
@@ -93,7 +100,7 @@ impl SearchedInput {
             let mut of_file = of_file
                 .map(|(record, position)| StepRecord { table: table.clone(), position, record })
                 .peekable();
-            records.extend(of_file.by_ref().take(SEARCHED_RECORDS));
+            records.extend(of_file.by_ref().take(records_per_file));
             searched.is_cut_short |= of_file.peek().is_some();
             // The script does not show whether records have microseconds, so search the whole file
             // for them.
