@@ -1,11 +1,13 @@
 //! The hazards and the sinks of a run in `--json`.
 
+use stormglass_format::scenario::Operation;
 use stormglass_harness::report::json::{ColumnJson, HazardJson, ResultJson, SinkJson};
 use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::results::DeviationCause;
 use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_sql_plan::{SqlType, parse_type};
 use stormglass_verdict::checks::CheckKind;
+use stormglass_verdict::finding::{Finding, Violation};
 
 use super::report::Report;
 
@@ -41,13 +43,34 @@ impl<'a> Report<'a> {
                         .script()
                         .and_then(|parsed| parsed.place(&hazard.location).joined_file()),
                     line: self.scenario.origin.script().map(|parsed| parsed.line(&hazard.location)),
-                    cause: &hazard.message,
-                    remedy: &hazard.remedy,
+                    cause: hazard.message.to_string(),
+                    remedy: hazard.remedy.to_string(),
                     allowed: self.scenario.allows_in(hazard.kind, &result.sink),
                 });
             }
         }
         hazards
+            .extend(self.outcome.violations().iter().filter_map(|found| self.other_hazard(found)));
+        hazards
+    }
+
+    /// Describes a hazard that is no difference from the batch result.
+    fn other_hazard(&self, violation: &'a Violation) -> Option<HazardJson<'a>> {
+        let (name, place) = match &violation.finding {
+            Finding::OutcomeRefused { rule, place, .. } => (rule.0.as_str(), Some(place)),
+            Finding::Harm { warning } => (warning.allowance()?, warning.component()),
+            Finding::UpgradeHarmed { owner, .. } => (Operation::UPGRADE_HAZARD, Some(owner)),
+            _ => return None,
+        };
+        Some(HazardJson {
+            name,
+            sink: place.map_or("", |place| &place.0),
+            file: None,
+            line: None,
+            cause: self.names().finding(&violation.finding),
+            remedy: format!("remove the cause, or accept it with `--allow {name}`"),
+            allowed: false,
+        })
     }
 }
 

@@ -29,7 +29,6 @@
 
 pub mod allowance;
 pub mod budget;
-pub mod concern;
 pub mod declaration;
 #[cfg(test)]
 mod examples;

@@ -376,7 +376,7 @@ impl Scenario {
 
     /// Whether a seed has drawn the whole job, so that nobody will run it anywhere else.
     pub fn is_generated_job(&self) -> bool {
-        self.drew.contains_key("job")
+        self.generated_files && self.name == "general"
     }
 
     /// Whether a partition [holds the user's own data](Self::is_own_data).

@@ -20,8 +20,8 @@ use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
+use crate::allowance::Concern;
 use crate::allowance::{Allowance, OutcomeRule};
-use crate::concern::Concern;
 use crate::host::{Hosting, JOB_TABLE, JobLoader};
 use crate::limits::{MAX_PARTITIONS, MAX_WORKER_PROCESSES};
 use crate::problem::{Diagnostic, InvalidValue, invalid};

@@ -96,8 +96,8 @@ pub(super) const OUTSIDE_MODEL: Excuse = Excuse {
 pub(super) const RUN_INCOMPLETE: Excuse = Excuse {
     name: "run-incomplete",
     covers: &[Invariant::Hazard],
-    rule: "A job that is overloaded, fails or depends on timing also loses or alters records. \
-           This covers no flaw of the input itself, and none of your records that faults destroyed.",
+    rule: "A job that is overloaded, fails or depends on timing also loses or alters records. This \
+           covers no flaw of the input itself, and none of your records that faults destroyed.",
     effect: Effect::Inconclusive(|violation, findings| {
         if refused_rule(violation)?.follows_from_input() {
             return None;
@@ -114,7 +114,8 @@ pub(super) const RUN_INCOMPLETE: Excuse = Excuse {
 pub(super) const FOLLOWS_FAILURE: Excuse = Excuse {
     name: "follows-failure",
     covers: &[Invariant::Hazard],
-    rule: "An engine that breaks an invariant also loses or alters records, by no fault of the job.",
+    rule: "An engine that breaks an invariant also loses or alters records, by no fault of the \
+           job.",
     effect: Effect::Symptom(|violation, findings| {
         let is_of_engine = |other: &Violation| {
             other.verdict() == Verdict::Failed && other.invariant() != Invariant::Threshold

@@ -159,7 +159,7 @@ named! {
     /// A time to live is not much longer than a recovery. The oracle expires state as the run did.
     RecoveryOutlastsTtl { bolt: Name, state: Name, ttl: Span, delay: Span }:
         "a restart or upgrade has delayed records by about {delay}, but `{state}` of {bolt} \
-        expires after {ttl}: they can find it empty, which changes the rows",
+        expires after {ttl}: they can find it empty, which can change the rows",
     /// Threads of a job with changelogs left their consumer group, as after Kafka's
     /// `max.poll.interval.ms`.
     GroupLeft { count: u64, service: Name, interval: Span }:

@@ -342,7 +342,9 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let is_old = text(&case["system"]).contains("2.5.0");
     let source = folder.path().join("case.toml").display().to_string();
     // Some recorded spouts give up on a failed tuple, also in the real Storm.
-    let toml = format!("allow-hazards = ['failed-tuples']\n{}", scenario(case, is_old));
+    // Only later releases of Storm end the worker for a direct emit.
+    let allowed = if is_old { "'failed-tuples', 'worker-ends'" } else { "'failed-tuples'" };
+    let toml = format!("allow-hazards = [{allowed}]\n{}", scenario(case, is_old));
     let scenario = Scenario::parse(&toml, &source).unwrap_or_else(|error| panic!("{error}"));
     CASE.set(case.clone());
     EVENTS.take();

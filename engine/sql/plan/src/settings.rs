@@ -104,6 +104,8 @@ pub enum IgnoredInput {
     Function(String),
     /// `INSERT OVERWRITE` after another insert into its table.
     Overwrite,
+    /// Two sinks with unlike columns that write to the same keys of one table.
+    SharedTable,
 }
 
 /// Whether a sink puts the changes of each key in order.

@@ -79,9 +79,9 @@ pub struct HazardJson<'a> {
     /// Line of the cause in the script, if known.
     pub line: Option<usize>,
     /// The cause, as a sentence.
-    pub cause: &'a str,
+    pub cause: String,
     /// The suggested fix, as a sentence.
-    pub remedy: &'a str,
+    pub remedy: String,
     /// Whether `--allow` accepts the hazard.
     pub allowed: bool,
 }

@@ -268,8 +268,8 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
              changed-rows` accepts it",
         ),
         Cause::FailedTuples { .. } => (
-            "a bolt fails them even without faults, and their spout does not emit them again".into(),
-            "ack the records that are meant to be dropped; `--allow failed-tuples` accepts the loss",
+            "a bolt fails them even without faults, and their spout gives them up".into(),
+            "ack the records that you mean to drop; `--allow failed-tuples` accepts the loss",
         ),
         Cause::Call(bug) => services::describe_bug(bug),
         Cause::Storm(bug) => storm::describe_bug(bug),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use stormglass_format::concern::Concern;
+use stormglass_format::allowance::Concern;
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::distribution::RunDistribution;

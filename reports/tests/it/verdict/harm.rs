@@ -1,6 +1,6 @@
 //! Damage that a run knows of, or that one more run can show, never passes.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::executable::Folder;
 use crate::subprocesses::assert_says;
@@ -20,7 +20,9 @@ fn an_outage_beyond_the_transaction_timeout_is_tried_at_each_sink_and_before_an_
         INSERT INTO booked";
     let two_sinks = outage.replace("INSERT INTO booked", archive);
     let upgrade = "--set 'operation=[{ at = \"90%\", upgrade = {} }]'";
-    for (text, options) in [(outage, ""), (&two_sinks, ""), (outage, upgrade)] {
+    let when_idle = "--set 'phases.faults=0%..100%' --fault 'crash worker at 0.5%'";
+    for (text, options) in [(outage, ""), (&two_sinks, ""), (outage, upgrade), (outage, when_idle)]
+    {
         let output = script("outage", text).shell(&format!("stormglass run job.sql {options}"));
         assert_says(&output, 1, "`--allow outage-exceeds-transactions` accepts that");
     }
@@ -65,4 +67,7 @@ fn any_row_meets_a_defect_that_depends_on_no_value() {
     folder.write("t.jsonl", &"{\"v\": 1}\n".repeat(20));
     let output = folder.shell("stormglass run job.sql --input t=t.jsonl");
     assert_says(&output, 1, "`--allow item-of-built-map` accepts that");
+    let output = folder.shell("stormglass run job.sql --input t=t.jsonl --json");
+    let report: Value = serde_json::from_str(&output.out).unwrap();
+    assert_eq!(report["result"]["hazards"][0]["name"], "item-of-built-map");
 }

@@ -619,12 +619,16 @@ fn medium_two_names_for_one_table_are_one_sink() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_unlike_declarations_of_one_table_get_a_warning_if_they_overwrite_each_other() {
+fn medium_unlike_declarations_of_one_table_are_inconclusive_if_they_overwrite_each_other() {
     for (options, column, collides) in
         [(DATABASE, "n BIGINT", true), (TOPIC, "m INT", true), (DATABASE, "m INT", false)]
     {
         let folder = two_sinks("unlike_names", [("n INT", options), (column, options)]);
-        let page = expect(&folder, "job.sql", 0, "passed");
+        if collides {
+            expect(&folder, "job.sql", 2, "`--allow shared-table`");
+        }
+        let line = if collides { "job.sql --allow shared-table" } else { "job.sql" };
+        let page = expect(&folder, line, 0, "passed");
         assert_eq!(page.contains("`b` can overwrite the rows of `a`"), collides, "{page}");
     }
 }

@@ -5,7 +5,7 @@
 //! field of a row; it is accumulating if it changes when a record is delivered twice, as a count
 //! does. For a Storm topology, the `Account` also gives the outcome of each spout tuple.
 //!
-//! The checker only reports findings, and the evidence for [their excuses](crate::excuses).
+//! The checker only reports findings, and the evidence for [their excuses](excuses).
 
 use std::collections::BTreeSet;
 
@@ -20,11 +20,11 @@ use stormglass_scenarios::outcome::record_outcomes::{
 use stormglass_verdict::decision::{Reported, decide};
 use stormglass_verdict::finding::Invariant;
 
-use crate::cause::Cause;
-use crate::excuses::{
+use self::excuses::{
     DEAD_LETTERS, DeadLetters, EXCUSES, ExactSink, Findings, Ignored, PendingRecords,
     UnknownRepeats,
 };
+use crate::cause::Cause;
 use crate::job::Guarantee;
 use crate::ledger::{Entry, Ledger, Measurements};
 use crate::outcome::{ApplicationOutcome, Ending, Standing, System};
@@ -34,6 +34,7 @@ use crate::storm::account::{Account, evident_bugs, settle};
 use crate::storm::bug::{TopologyBug, TopologyBugKind};
 use crate::storm::trace::Trace;
 
+pub mod excuses;
 #[cfg(test)]
 mod tests;
 

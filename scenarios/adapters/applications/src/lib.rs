@@ -7,7 +7,7 @@
 //! * The [`ledger`] follows each input record, and gives latencies and recovery times.
 //! * Fault-free runs give the [`reference`](mod@reference), which says how each sink is compared.
 //! * [`checker`] compares a run with the reference, and finds the [`cause`] of a difference.
-//!   Only its [`excuses`] keep a finding from failing the run.
+//!   Only its [excuses](checker::excuses) keep a finding from failing the run.
 //! * A job's [`platform`] is Kafka or [`storm`], which adds record accounting for its tuples.
 //! * A [`testbed`] does all this for one job, and shrinks failures.
 
@@ -15,7 +15,6 @@
 
 pub mod cause;
 pub mod checker;
-pub mod excuses;
 mod files;
 pub mod input;
 pub mod job;

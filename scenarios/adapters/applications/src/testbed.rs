@@ -17,8 +17,8 @@ use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
 use stormglass_services::postgres::Postgres;
 
+use crate::checker::excuses::{Drift, Findings};
 use crate::checker::{CheckedRun, InconclusiveKind};
-use crate::excuses::{Drift, Findings};
 use crate::input::{self, InputRecord};
 use crate::job::{ApplicationJob, EPOCH, Executable};
 use crate::ledger::Ledger;

@@ -256,7 +256,10 @@ fn apply(
 /// Adds the first warning that expired state changes the rows of a sink.
 fn warn_of_expiry(sink: String, effect: String, outcome: &mut RunOutcome) {
     let sink = Name(sink);
-    let is_known = |warning: &Warning| matches!(warning, Warning::StateExpires { sink: other, .. } if *other == sink);
+    let is_known = |warning: &Warning| match warning {
+        Warning::StateExpires { sink: other, .. } => *other == sink,
+        _ => false,
+    };
     if !outcome.warnings.iter().any(is_known) {
         outcome.warnings.push(Warning::StateExpires { sink, effect: UserText(effect) });
     }

@@ -185,6 +185,7 @@ fn count_spout_tuples(setup: &Setup, is_disturbed: bool, outcome: &mut RunOutcom
         // `taken` counts the new tuples, without replays.
         let (tuples, _) = journal(outcome).taken(spout);
         outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
+        outcome.input.records = outcome.input.records.saturating_sub(records) + tuples;
         // The tuples of a restarted subprocess cannot be matched with the earlier ones, so
         // `compare_rows` counts the duplicate outputs from the rows instead.
         if is_disturbed {

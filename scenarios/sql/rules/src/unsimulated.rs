@@ -224,6 +224,10 @@ fn of_note(note: &ScriptNote, script: &Script, rows: RowOrigin) -> Option<Unsimu
         IgnoredInput::Overwrite => {
             UnsimulatedInput::new("OVERWRITE", "Flink removes the rows of the earlier INSERT")
         }
+        IgnoredInput::SharedTable => UnsimulatedInput::new(
+            "shared-table",
+            "two sinks overwrite each other's rows there; declare both alike to test that",
+        ),
     };
     Some(input.at(&note.location))
 }

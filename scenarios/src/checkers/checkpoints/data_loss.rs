@@ -1,5 +1,5 @@
-//! Reports each checkpoint that is declared unreadable (`restore-latest`), which only a proof that
-//! faults destroyed every copy of one of its files excuses. Also tells which proofs of data loss are
+//! Reports each checkpoint that is declared unreadable (`restore-latest`). Its excuse needs a proof
+//! that faults destroyed every copy of one of its files. Also tells which proofs of data loss are
 //! sound. A proof excuses only the loss that it names.
 //!
 //! Does not verify: that the disks match a proof. `run::inspect::loss_proofs` builds each proof
@@ -25,8 +25,8 @@ use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 pub(crate) const CHECKPOINT_DESTROYED: Excuse = Excuse {
     name: "checkpoint-destroyed",
     covers: &[Invariant::RestoreLatest],
-    rule: "A job falls back to an older checkpoint if a file of the newest has no intact copy. This \
-           covers only that checkpoint. Its records count under `destroyed-checkpoint`.",
+    rule: "A job falls back to an older checkpoint if a file of the newest has no intact copy. \
+           This covers only that checkpoint. Its records count under `destroyed-checkpoint`.",
     effect: Effect::Permitted(|violation, findings| match violation.finding {
         Finding::CheckpointReadable { checkpoint } => {
             proof_for(&findings.evidence, checkpoint, violation.at).is_some()

@@ -106,7 +106,11 @@ pub(super) fn check(
         .iter()
         .filter(|record_outcome| record_outcome.accepted.is_none())
     {
-        outcome.findings.violations.push(refusal(record_outcome, outcome.ended));
+        let violation = refusal(record_outcome, outcome.ended);
+        // The run without faults may have reported it.
+        if outcome.findings.violations.iter().all(|known| known.finding != violation.finding) {
+            outcome.findings.violations.push(violation);
+        }
     }
     if let Some(upstream) = &setup.topic {
         outcome.record_outcomes.adopt(&upstream.record_outcomes);
@@ -310,7 +314,7 @@ impl Collector<'_> {
         let first = self.setup.scenario.origin.script().zip(losses.first_sum.as_ref());
         sums.detail = first.map(|(script, (location, sum))| {
             let place = script.place(location);
-            format!("the SUM in {place} is {sum}; CAST its argument to a wider type")
+            format!("the SUM in {place} is {sum}; widen its argument with CAST, and its column")
         });
         self.add_as(
             RecordOutcome { among: losses.sums, ..sums },
@@ -503,7 +507,8 @@ impl Collector<'_> {
             }
         }
         if self.setup.hosted_operators().is_some() {
-            // A chain of Flink that emits nothing for a record may hold it, as a local aggregate does.
+            // A chain of Flink that emits nothing for a record may hold it, as a local aggregate
+            // does.
             account.used += std::mem::take(&mut account.filtered);
         }
         if scenario.guarantee == Guarantee::AtMostOnce {

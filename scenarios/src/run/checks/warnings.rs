@@ -19,8 +19,8 @@ use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_flink_rules::{HazardKind, NullCauses};
 use stormglass_format::UnusedKeys;
 use stormglass_format::allowance::Allowance;
+use stormglass_format::allowance::WarningClass;
 use stormglass_format::budget::Name;
-use stormglass_format::concern::WarningClass;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom, TableOrigin};
 use stormglass_inputs::rows::{NO_ROWS, RowField};
@@ -56,7 +56,7 @@ pub fn component_name(component: &Component) -> Name {
 
 /// Reports the warnings that are harm as hazards, and those that are gaps as reasons to be
 /// inconclusive.
-pub(in crate::run) fn classify(scenario: &Scenario, outcome: &mut RunOutcome) {
+pub(in super::super) fn classify(scenario: &Scenario, outcome: &mut RunOutcome) {
     for warning in &outcome.warnings {
         match warning.class(scenario) {
             WarningClass::Harm => outcome.findings.violations.push(hazard(warning, outcome.ended)),
@@ -69,19 +69,22 @@ pub(in crate::run) fn classify(scenario: &Scenario, outcome: &mut RunOutcome) {
 }
 
 /// Returns a warning as the reason for an inconclusive verdict.
-pub(in crate::run) fn gap(warning: &Warning) -> InconclusiveReason {
+pub(in super::super) fn gap(warning: &Warning) -> InconclusiveReason {
     InconclusiveReason::new(Cause::Undecided, Why::Gap { warning: Box::new(warning.clone()) })
 }
 
 /// Returns the violation for a warning that describes harm.
-pub(in crate::run) fn hazard(warning: &Warning, at: Instant) -> Violation {
+pub(in super::super) fn hazard(warning: &Warning, at: Instant) -> Violation {
     let subject = warning.component().cloned().map_or(Subject::Cluster, Subject::Component);
     let finding = Finding::Harm { warning: Box::new(warning.clone()) };
     Violation { subject, finding, at, events: Vec::new() }
 }
 
 /// Samples the event time of the source tasks.
-pub(in crate::run) fn sample_watermarks(event_times: &mut EventTimes, cluster: &SimulatedCluster) {
+pub(in super::super) fn sample_watermarks(
+    event_times: &mut EventTimes,
+    cluster: &SimulatedCluster,
+) {
     let (world, observer) = (&cluster.world, cluster.world.watcher());
     let dataflow = &observer.checkers.dataflow;
     if !dataflow.has_timers() {
@@ -116,7 +119,7 @@ fn outlasted_ttl(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Option<War
 }
 
 /// Collects the warnings at the end of a run.
-pub(in crate::run) fn of_run(
+pub(in super::super) fn of_run(
     cluster: &SimulatedCluster,
     progress: &Progress,
     event_times: &EventTimes,
@@ -176,7 +179,10 @@ pub(in crate::run) fn of_run(
         let timeout = setup.scenario.sink.transaction_timeout;
         warnings.push(Warning::TransactionsExpired { count, timeout });
     }
-    if count > 0 && setup.scenario.recovery.takes_checkpoints() && outcome.findings.is_empty() {
+    // Without an open transaction, only a further run shows whether the outage can do harm.
+    let is_suspect =
+        count > 0 || !setup.scenario.is_generated_job() && !setup.record.skips_repetitions;
+    if is_suspect && setup.scenario.recovery.takes_checkpoints() && outcome.findings.is_empty() {
         let timeout = setup.scenario.sink.transaction_timeout;
         let outages = outcome
             .restarts
@@ -514,7 +520,7 @@ fn unused_kafka_settings(Setup { topology, scenario, .. }: &Setup) -> Vec<Warnin
 }
 
 /// Warns about settings that have no effect because another job reads the topic of this one.
-pub(in crate::run) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
+pub(in super::super) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
     let Setup { scenario, topology, upstream_notes, .. } = &upstream.setup;
     let warning = |setting: String, is_of_topic: bool| Warning::UpstreamSettingUnused {
         setting: Name(setting),
@@ -539,7 +545,7 @@ pub(in crate::run) fn of_upstream(upstream: &Upstream) -> Vec<Warning> {
 }
 
 /// Warns about the `input.topic.settings` that the reader's own settings replace in a shared world.
-pub(in crate::run) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
+pub(in super::super) fn replaced_settings(reader: &Scenario) -> Vec<Warning> {
     let InputSource::Topic { settings, .. } = &reader.input.source else { return Vec::new() };
     let keys = settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0.trim()));
     keys.filter(|key| matches!(key.split('.').next(), Some("network" | "disk" | "clock")))

@@ -14,7 +14,7 @@ use crate::run::{PanicPayload, Run, Setup, conclusion};
 
 impl Run {
     /// Builds the outcome of a run that has ended or panicked.
-    pub(in crate::run) fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
+    pub(in super::super) fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
         self.compare_with_branch();
         let mut checked = match panic {
@@ -68,12 +68,12 @@ impl Run {
     }
 
     /// Builds an outcome without the final checks.
-    pub(in crate::run) fn cut_short(&self, panic: Option<Violation>) -> RunOutcome {
+    pub(in super::super) fn cut_short(&self, panic: Option<Violation>) -> RunOutcome {
         conclusion::outcome(&self.first, panic, self.limits.exceeded(&self.first.cluster))
     }
 
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
-    pub(in crate::run) fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
+    pub(in super::super) fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let checked = catch_unwind(AssertUnwindSafe(|| {
             self.check_scale();
             self.check_fault_branch();
@@ -89,7 +89,10 @@ impl Run {
         checked.map_err(|payload| Box::new(self.check_panicked(&*payload)))
     }
 
-    pub(in crate::run) fn check_panicked(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
+    pub(in super::super) fn check_panicked(
+        &self,
+        payload: &(dyn std::any::Any + Send),
+    ) -> Violation {
         let check = Name("a check at the end of the run".to_string());
         let (message, seed) =
             (UserText::from_panic(payload), self.first.cluster.setup.plan.run_seed());
@@ -137,7 +140,7 @@ impl Run {
         self.violation(subject.unwrap_or(Subject::Cluster), finding)
     }
 
-    pub(in crate::run) fn violation(&self, subject: Subject, finding: Finding) -> Violation {
+    pub(in super::super) fn violation(&self, subject: Subject, finding: Finding) -> Violation {
         Violation { subject, finding, at: self.now(), events: Vec::new() }
     }
 }

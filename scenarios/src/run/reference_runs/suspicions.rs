@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use stormglass_api::topology::Component;
-use stormglass_format::concern::WarningClass;
+use stormglass_cluster::probes::Probe;
+use stormglass_format::allowance::WarningClass;
 use stormglass_format::plan::{Fork, PlannedAction, PlannedFault, Trigger};
 use stormglass_format::scenario::{
     EventKind, Guarantee, Operation, PlannedEventTrigger, Target, TriggerEvent,
@@ -34,7 +35,8 @@ pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
         return;
     }
     let scenario = &origin.scenario;
-    for warning in &outcome.warnings {
+    let has_expired = !outcome.probes.contains(&(Probe::TransactionExpired.name(), 0));
+    for warning in &outcome.warnings.clone() {
         let is_suspicion = warning.class(scenario) == WarningClass::Suspicion;
         if !is_suspicion || warning.is_allowed(&scenario.allow_hazards) {
             continue;
@@ -53,6 +55,11 @@ pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
             _ => unreachable!("no run settles `{}`", warning.name()),
         };
         match answer {
+            Answer::Refuted
+                if !has_expired && matches!(warning, Warning::OutageExceedsTransactions { .. }) =>
+            {
+                outcome.warnings.retain(|other| other != warning);
+            }
             Answer::Refuted => {}
             Answer::Open => outcome.findings.inconclusive_reasons.push(warnings::gap(warning)),
             Answer::Confirmed => {

@@ -1,7 +1,7 @@
 //! The class of each warning, which decides what it means for the verdict.
 
+use stormglass_format::allowance::{Concern, WarningClass};
 use stormglass_format::budget::Name;
-use stormglass_format::concern::{Concern, WarningClass};
 use stormglass_format::scenario::Scenario;
 
 use super::Warning;

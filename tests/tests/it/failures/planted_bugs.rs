@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_flink_rules::HazardKind;
+use stormglass_format::allowance::Concern;
 use stormglass_format::allowance::OutcomeRule;
-use stormglass_format::concern::Concern;
 use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::scenario::{Scenario, Target};
 use stormglass_scenarios::catalog;

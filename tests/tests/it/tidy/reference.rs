@@ -16,7 +16,7 @@ use stormglass::prelude::Hosts;
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
 use stormglass_format::allowance::OutcomeRule;
-use stormglass_format::concern::{Concern, ConcernScope, WarningClass};
+use stormglass_format::allowance::{Concern, ConcernScope, WarningClass};
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
 use stormglass_scenarios::excuses::EXCUSES;
@@ -83,7 +83,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "inconclusive-reasons" => reasons("Why", Why::NAMES)?,
         "excuses" => excuses(EXCUSES),
         #[cfg(feature = "kafka")]
-        "application-excuses" => excuses(stormglass_applications::excuses::EXCUSES),
+        "application-excuses" => excuses(stormglass_applications::checker::excuses::EXCUSES),
         #[cfg(not(feature = "kafka"))]
         "application-excuses" => old.into(),
         "warning-classes" => glossary("class", WarningClass::NAMES, WarningClass::DOCS)?,

@@ -49,6 +49,7 @@ fn assert_outputs_agree(setup: &Setup, outcome: &RunOutcome) {
     let longest = setup.log.partitions.iter().map(|partition| partition.len()).max().unwrap();
 
     for output in [page.text(Terminal::NONE), page.junit("job", "run"), html::page(&report)] {
+        let output = output.replace("<code>", "`").replace("</code>", "`");
         if !report.misses_thresholds() && outcome.verdict.name() == "failed" {
             let listed = matches(r"\(invariants? ([^)]*)\)", &output);
             let names = listed.iter().flat_map(|list| list.split(['`', ' ']));

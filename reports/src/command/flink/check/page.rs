@@ -133,8 +133,8 @@ pub(super) fn json(report: &CheckReport) -> String {
         sink: &finding.sink,
         file: finding.file.clone(),
         line: finding.line,
-        cause: &finding.cause,
-        remedy: &finding.remedy,
+        cause: finding.cause.clone(),
+        remedy: finding.remedy.clone(),
         allowed: finding.allowed,
     });
     let result = ResultJson::new(&page(report, Terminal::NONE.short()), None);

@@ -23,7 +23,7 @@ use crate::relation::totals::add_placeholders;
 use crate::relation::upsert_keys::UpsertKeys;
 use crate::relation::{Operator, Relation};
 use crate::script::namespace::SchemaObject;
-use crate::settings::{FlinkVersion, ScriptNote, ScriptNoteKind};
+use crate::settings::{FlinkVersion, IgnoredInput, ScriptNote, ScriptNoteKind};
 
 /// Name of the sink of a query without a target.
 const PUBLISH: &str = "publish";
@@ -300,7 +300,8 @@ impl ScriptReader<'_> {
                  this",
                 table.declared_name, other.declared_name
             );
-            self.notes.push(likely_error(&parsed.location, text));
+            let ignored = Some(IgnoredInput::SharedTable);
+            self.notes.push(ScriptNote { ignored, ..likely_error(&parsed.location, text) });
         }
         // The inserts of one statement set form one job. Any other insert begins the next job.
         let next_job = |last: &Insert| last.job + usize::from(last.statement < parsed.set_number);

@@ -121,8 +121,8 @@ pub(crate) const DEAD_LETTERS: Excuse<ApplicationFinding> = Excuse {
 const CLOCK_DRIFT: Excuse<ApplicationFinding> = Excuse {
     name: "clock-drift",
     covers: &[Invariant::SameRows],
-    rule: "On the real clock, a row can contain the minute. The sink must have unexpected rows, and \
-           must also differ in a further run without faults.",
+    rule: "On the real clock, a row can contain the minute. The sink must have unexpected rows, \
+           and must also differ in a further run without faults.",
     effect: Effect::Inconclusive(|finding, findings| {
         let wrong = finding.sink.as_ref().filter(|wrong| wrong.has_unexpected_rows())?;
         let drift = findings.evidence.all::<Drift>().find(|drift| drift.sink == wrong.name)?;
