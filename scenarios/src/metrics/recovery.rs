@@ -163,7 +163,7 @@ impl FaultHistory<'_> {
     }
 
     /// Returns the recovery period of a delay, if it has one. A delay belongs to the recovery
-    /// during which its record waited, unless a later fault was active meanwhile. With neither, it
+    /// during which its record waited, unless another fault was active meanwhile. With neither, it
     /// is ignored as noise unless it is very long.
     fn delay_period(&self, delay: Overdue, last: Option<&Period>) -> Option<Period> {
         let Overdue { waiting_since, due, done, kind } = delay;
@@ -171,7 +171,8 @@ impl FaultHistory<'_> {
             self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= waiting_since);
         if let Some(last) = last.filter(|last| waiting_since <= last.end) {
             let has_later_fault = due > last.end && active.is_some_and(|fault| fault.at > last.end);
-            if kind == OverdueKind::Execution || !has_later_fault {
+            let has_earlier_fault = due < last.began && active.is_some();
+            if kind == OverdueKind::Execution || !(has_later_fault || has_earlier_fault) {
                 return Some(Period { end: done, ..*last });
             }
         }

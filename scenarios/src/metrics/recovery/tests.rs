@@ -72,6 +72,13 @@ fn a_fault_during_a_recovery_prolongs_it_and_a_later_one_has_its_own() {
 }
 
 #[test]
+fn a_recovery_begins_with_the_first_fault_that_has_delayed_its_outputs() {
+    let faults = [fault(1, 10, 11), fault(2, 30, 31)];
+    let outputs = [[12, 13, 35], [9, 14, 40]].map(|times| late(times, OverdueKind::VeryLateOutput));
+    assert_eq!(phases(history(&faults, &[]), &outputs), [(Some(1), [0, 0, 0, 0, 30, 0])]);
+}
+
+#[test]
 fn a_delay_long_after_all_faults_counts_only_if_chance_does_not_explain_it() {
     let faults = [fault(1, 10, 12)];
     let pause = history(&faults, &[]);
