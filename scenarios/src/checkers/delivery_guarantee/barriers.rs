@@ -31,6 +31,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::message::Data;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::queue::QueueBrokerEvent;
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
@@ -598,6 +599,9 @@ impl RecoveryChecker for BarrierChecker {
                 self.on_resumed(task, next)
             }
             Observation::Stopped { .. } => self.on_stopped(event),
+            Observation::Files(FileEvent::SlowedDown { task, .. }) => {
+                self.expiry.on_throttled(task, event.at);
+            }
             Observation::CheckpointUnreadable { checkpoint } => {
                 self.on_checkpoint_unreadable(checkpoint, event);
             }
@@ -888,8 +892,7 @@ impl RecoveryChecker for BarrierChecker {
     }
 
     fn on_cut_short(&mut self, overdue_before: Instant) {
-        let recent = overdue_before..;
-        self.expiry.expire_all(recent, |_| true, ExpiryCause::Abandoned, &mut self.staging);
+        self.expiry.abandon_pending(overdue_before, &mut self.staging);
         self.mark_expired_lost();
     }
 

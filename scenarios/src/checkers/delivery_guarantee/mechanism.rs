@@ -200,7 +200,8 @@ pub(crate) trait RecoveryChecker {
     /// job has failed for good.
     fn on_abandoned(&mut self, _since: Instant, _now: Instant) {}
     /// Handles the end of a run whose job still works. Transactions that the sink system holds are
-    /// pending, not lost, unless they were pre-committed before `overdue_before`.
+    /// pending, not lost, unless they were pre-committed before `overdue_before` and no rate limit
+    /// has held them back.
     fn on_cut_short(&mut self, _overdue_before: Instant) {}
     /// Whether no state is left that a generation could start from.
     fn is_state_lost(&self) -> bool {

@@ -49,6 +49,8 @@ pub(crate) struct ExpiryChecker {
     expired: Vec<ExpiredTransaction>,
     /// Time of the last restore of each task.
     restores: SortedMap<TaskId, Instant>,
+    /// Time at which the rate limit of its service has last refused a request of each task.
+    throttled: SortedMap<TaskId, Instant>,
     /// The loss that long outages excuse, if any. Set by `finish`.
     pub(crate) assumed_loss: Option<RecordOutcome>,
 }
@@ -196,6 +198,19 @@ impl ExpiryChecker {
         for (key, (open, _)) in expiring {
             self.expired.push(ExpiredTransaction::new(key, open, cause, staging));
         }
+    }
+
+    pub(crate) fn on_throttled(&mut self, task: TaskId, at: Instant) {
+        self.throttled.insert(task, at);
+    }
+
+    /// Gives up the transactions whose commit is not overdue: they were pre-committed from `since`
+    /// on, or their service has throttled their task since then.
+    pub(crate) fn abandon_pending(&mut self, since: Instant, staging: &mut Staging) {
+        self.expire_all(since.., |_| true, ExpiryCause::Abandoned, staging);
+        let throttled = self.throttled.clone();
+        let is_throttled = |task| throttled.get(&task).is_some_and(|at| *at >= since);
+        self.expire_all(.., is_throttled, ExpiryCause::Abandoned, staging);
     }
 
     /// Excuses the timeouts from `since` on, when no coordinator could request a commit.
