@@ -169,16 +169,18 @@ fn the_checks_of_a_rust_topology_take_little_memory_per_record() {
 subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * 1024)";
     folder.write("peak.py", script);
-    let peak = |records: u64| {
+    let peak = |records: u64, audit: &str| {
         // With huge pages, the peak includes some megabytes that were never used.
         let output = folder.shell(&format!(
             "MIMALLOC_ALLOW_THP=0 python3 peak.py '{}' run page-views -q --set 'fault=[]' \
              --set input.rate=5k/s --set topology.settings.window=1s \
-             --set input.words.count={records}",
+             --set input.words.count={records} --audit {audit}",
             crate::executable::EXECUTABLE
         ));
         output.out.trim().parse::<u64>().unwrap_or_else(|_| panic!("{}", output.err))
     };
-    let bytes = peak(400_000).saturating_sub(peak(100_000)) / 300_000;
-    assert!(bytes < 100, "{bytes} bytes per record");
+    for (audit, limit) in [("auto", 100), ("all", 120)] {
+        let bytes = peak(400_000, audit).saturating_sub(peak(100_000, audit)) / 300_000;
+        assert!(bytes < limit, "{bytes} bytes per record with --audit {audit}");
+    }
 }

@@ -154,13 +154,15 @@ fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
 
 #[test]
 #[ignore = "slow: three searches"]
-fn a_sink_that_loses_rows_violates_no_loss_and_not_progress() {
+fn a_sink_that_loses_rows_fails_for_the_loss_and_not_for_the_stall() {
     let folder = folder("no-loss");
     for variant in ["no-recommit", "abort-others", "commit-last"] {
         let job = format!("./swarm.toml --set services.vault.variant={variant}");
         let run = |seed| command(&folder, &format!("run {job} --seed {seed} --case ./it.json"));
         let text = (0..40).map(run).find(|text| text.starts_with("failed")).expect(variant);
-        assert!(text.contains("`no-loss`") && !text.contains("progress"), "{text}");
+        let first_invariant = text.split_once("(invariant").unwrap().1.split('`').nth(1);
+        assert_eq!(first_invariant, Some("no-loss"), "{text}");
+        assert!(text.starts_with("failed: publish") || text.starts_with("failed: sink"), "{text}");
     }
 }
 

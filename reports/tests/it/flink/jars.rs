@@ -444,9 +444,10 @@ fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
         assert_names(&output, 0, &names);
         assert!(!output.out.contains("--allow-access"), "{}", output.out);
         assert_says(&project.stormglass(&survey), 64, "exists already");
-        let run = || project.stormglass("run job.toml --allow-programs");
+        assert_says(&project.stormglass("run job.toml --allow-programs"), 1, "`--allow ttl`");
+        let run = || project.stormglass("run job.toml --allow-programs --allow ttl");
         assert_names(&run(), 0, &["only up to the input of remote", "an outage of 30s"]);
-        let expired = project.stormglass("run job.toml --allow-programs --seed 4");
+        let expired = project.stormglass("run job.toml --allow-programs --allow ttl --seed 4");
         assert_names(&expired, 0, &["resumes correctly", "expired in an outage of 30s"]);
         project.folder.write("job-samples/visits.records.jsonl", "");
         assert_says(&run(), 2, "no sink received a row");

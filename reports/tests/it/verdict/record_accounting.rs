@@ -96,10 +96,15 @@ fn repeats_are_limited_for_each_sink() {
 #[ignore = "slow: many or long runs"]
 fn losses_of_a_large_input_are_counted_or_named_as_not_counted() {
     let run = format!("{RUN_SCRIPT} --set fault=[]");
-    for (value, code, text) in [(30_000, 1, "1 sum altered"), (1, 0, "wrapped-sums not counted")] {
+    for (value, audit, code, text) in [
+        (30_000, "", 1, "1 sum altered"),
+        (30_000, "--audit auto", 1, "1 sum altered"),
+        (1, "", 0, "the result equals the batch result"),
+        (1, "--audit auto", 0, "wrapped-sums not counted"),
+    ] {
         let rows = vec![row(1, value, 1); 100_001];
         let folder = two_tables("large-sum", &format!("INSERT INTO o {TOTALS}"), &rows);
-        assert_says(&folder.shell(&run), code, text);
+        assert_says(&folder.shell(&format!("{run} {audit}")), code, text);
     }
     let rows = [vec![row(1, 1, 1); 100_000], vec![row(1, Value::Null, 1)]].concat();
     let folder = job("large-null", "SELECT k, v FROM t", &rows);

@@ -524,7 +524,7 @@ fn expected_rows_are_compared_by_value() {
 
 #[test]
 #[ignore = "slow: more than 100,000 records"]
-fn a_large_input_is_evaluated_only_for_a_reason() {
+fn a_sampled_input_is_evaluated_only_for_a_reason() {
     let sql = "CREATE TABLE t (ms BIGINT, ts AS TO_TIMESTAMP_LTZ(ms, 3), WATERMARK FOR ts AS ts);
         SELECT COUNT(*) FROM t GROUP BY TUMBLE(ts, INTERVAL '10' SECOND)";
     let punctual = String::from_iter((0..=100_000).map(|ms| format!("{ms}\n")));
@@ -532,8 +532,13 @@ fn a_large_input_is_evaluated_only_for_a_reason() {
     {
         let folder = super::query("large_input", sql, &format!("{punctual}{last}"));
         assert!(
-            !expect(&folder, "q.toml --set input.rate=10k/s --allow late-rows", 0, text)
-                .contains(EQUALS_BATCH)
+            !expect(
+                &folder,
+                "q.toml --set input.rate=10k/s --audit auto --allow late-rows",
+                0,
+                text
+            )
+            .contains(EQUALS_BATCH)
         );
     }
 }

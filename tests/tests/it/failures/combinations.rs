@@ -235,7 +235,8 @@ fn a_row_of_an_unaudited_key_waits_behind_the_last_watermark() {
     let file = "over-row-behind-the-last-watermark.toml";
     let text = read(file).unwrap().into_text(file).unwrap();
     let text = text.replace("FROM t", "FROM t WHERE k >= 0");
-    let scenario = Arc::new(Scenario::parse_with(&text, file, &["input.rate=20000/s"]).unwrap());
+    let scenario =
+        Arc::new(Scenario::parse_with(&text, file, &["input.rate=20000/s", "audit=auto"]).unwrap());
     let input = |_: &str| Ok(InputFile::from_text(csv.clone()));
     let outcome = Setup::new(&scenario, &Registry::default(), &input, 0).unwrap().run();
     assert!(outcome.violations().is_empty(), "{:?}", outcome.findings);

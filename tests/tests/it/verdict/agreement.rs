@@ -58,7 +58,8 @@ fn assert_outputs_agree(setup: &Setup, outcome: &RunOutcome) {
         }
         let shown = matches(r"lost ([\d,]+) records?, at", &output);
         assert!(shown.is_subset(&lost) && shown.is_empty() == lost.is_empty(), "{output}");
-        for offset in matches(r"\bp\d+@(\d+)", &output) {
+        // A position is the offset of the next record, which need not exist.
+        for offset in matches(r"\bp\d+@(\d+)", &output.replace("position p", "position ")) {
             assert!(offset.parse::<u64>().unwrap() < longest, "offset {offset}: {output}");
         }
     }
