@@ -264,7 +264,7 @@ pub struct Scenario {
     #[setting(default = false)]
     pub generated_files: bool,
     /// The keys for which built-in operators are audited.
-    #[setting(default, structural, not_drawn = "a short input gets `all`", values = "auto")]
+    #[setting(default, structural)]
     pub audit: AuditScope,
     /// Whether to verify stops, skipped time, sampled checks and branches against reference runs
     /// that must give the same result. This takes longer, but does not change the run.

@@ -181,6 +181,10 @@ impl GeneratedJob {
                         draft.add("allow-hazards", "'stuck-watermark'");
                     }
                     recipe.edit(&mut draft);
+                    // This must equal the default on a short input, so it takes no choice.
+                    if !draft.sets("audit") && seed.is_multiple_of(2) {
+                        draft.set("audit", "'auto'");
+                    }
                     // The timeouts of other engines can outlast a short retention.
                     if draft.sets("input.retention") && draft.sets("cluster.profile") {
                         draft.add("allow-hazards", "'retention'");

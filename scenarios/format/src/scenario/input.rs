@@ -123,11 +123,11 @@ pub enum InputSource {
         #[setting(default)]
         headers: Vec<String>,
         /// Whether rows reach the job even if they are ambiguous or do not fit it.
-        #[setting(default, not_drawn = "it changes only how a file is read")]
+        #[setting(default)]
         lenient: bool,
         /// Whether columns are matched by position if the header lacks one of their names. A job
         /// without columns gets rows of any width.
-        #[setting(default, not_drawn = "it changes only how a file is read")]
+        #[setting(default)]
         by_position: bool,
     },
     /// The lines of a file with one JSON object per line, or a sample from kcat, Kafka's console
@@ -150,11 +150,11 @@ pub enum InputSource {
         #[setting(default)]
         headers: Vec<String>,
         /// Whether a line reaches the job even if it is ambiguous, or has text after its JSON.
-        #[setting(default, not_drawn = "it changes only how a file is read")]
+        #[setting(default)]
         lenient: bool,
         /// Whether the records of a dump, and their copies in a case, keep their headers even if
         /// the script does not read them.
-        #[setting(default, not_drawn = "it changes only how a file is read")]
+        #[setting(default)]
         unread_headers: bool,
     },
     /// Generated rows for a table of `topology.script`, or the records that a source of
