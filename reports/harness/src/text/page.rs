@@ -125,10 +125,12 @@ impl Terminal {
         let lines =
             |end: usize, width: usize| wrap(&format!("{verdict}: {}", &sentence[..end]), width - 2);
         // Cut the sentence at the last semicolon that makes it fit; failing that, at the last
-        // colon, comma or space.
+        // colon, comma or space. A list in parentheses stays whole, or it would seem shorter.
         let breaks =
             ["; ", ": ", ", ", " "].into_iter().flat_map(|mark| sentence.rmatch_indices(mark));
         let whole = (sentence.len(), "");
+        let count = |end: usize, bracket: char| sentence[..end].matches(bracket).count();
+        let breaks = breaks.filter(|(end, _)| count(*end, '(') <= count(*end, ')'));
         let mut ends = [whole].into_iter().chain(breaks);
         let (end, mark) = ends.find(|(end, _)| lines(*end, WIDTH).len() <= 2).unwrap_or(whole);
         let text = lines(end, self.width).join("\n  ");

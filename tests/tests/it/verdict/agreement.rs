@@ -46,6 +46,8 @@ fn assert_outputs_agree(setup: &Setup, outcome: &RunOutcome) {
     let invariants = BTreeSet::from_iter(field("invariant"));
     let sentences = Vec::from_iter(field("sentence")).join(" ");
     let lost = matches(r"lost ([\d,]+) records?, at", &sentences);
+    // A short report has only the sentence of the first violation.
+    let leading = matches(r"lost ([\d,]+) records?, at", &field("sentence").next().unwrap());
     let longest = setup.log.partitions.iter().map(|partition| partition.len()).max().unwrap();
 
     for output in [page.text(Terminal::NONE), page.junit("job", "run"), html::page(&report)] {
@@ -57,9 +59,10 @@ fn assert_outputs_agree(setup: &Setup, outcome: &RunOutcome) {
             assert_eq!(BTreeSet::from_iter(names), invariants, "{output}");
         }
         let shown = matches(r"lost ([\d,]+) records?, at", &output);
-        assert!(shown.is_subset(&lost) && shown.is_empty() == lost.is_empty(), "{output}");
+        assert!(shown.is_subset(&lost) && shown.is_superset(&leading), "{output}");
         // A position is the offset of the next record, which need not exist.
-        for offset in matches(r"\bp\d+@(\d+)", &output.replace("position p", "position ")) {
+        let records = Regex::new(r"position \S*p\d+@").unwrap().replace_all(&output, "");
+        for offset in matches(r"\bp\d+@(\d+)", &records) {
             assert!(offset.parse::<u64>().unwrap() < longest, "offset {offset}: {output}");
         }
     }

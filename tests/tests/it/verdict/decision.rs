@@ -120,12 +120,14 @@ fn causes_come_first_and_reasons_excuse_only_what_rests_on_them() {
 
 #[test]
 fn a_verdict_has_at_most_two_lines_and_loses_no_word() {
-    for clause in ["some word; ", "some word: ", "word "] {
+    for clause in ["some word; ", "some word: ", "word ", "(a, word) "] {
         for times in 1..80 {
             let sentence = clause.repeat(times) + "end";
             let text = Terminal::NONE.headline(Style::Plain, "failed", &sentence);
             assert!(text.lines().take_while(|line| !line.starts_with("details")).count() <= 2);
             assert_eq!(text.matches("word").count(), times);
+            let first = text.split("details").next().unwrap();
+            assert_eq!(first.matches('(').count(), first.matches(')').count(), "{text}");
         }
     }
 }
