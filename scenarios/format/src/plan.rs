@@ -3,6 +3,7 @@
 
 use stormglass_api::planted::BuggifyPoint;
 use stormglass_runner::stored::Format;
+use stormglass_sim::fault::Break;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::{Instant, Span};
 pub use stormglass_sim::units::Seed;
@@ -193,9 +194,14 @@ impl Plan {
     }
 
     /// Returns the time that the job has to finish. Each permanent fault extends it, because the
-    /// job may notice that fault only while recovering from another one.
+    /// job may notice that fault only while recovering from another one. So do silent breaks: an
+    /// idle connection fails only at its next use, which can follow the restart for a busy one.
     pub fn drain_timeout(&self, scenario: &Scenario, input_duration: Span) -> Span {
-        scenario.drain_timeout(input_duration) * (1 + self.permanent_faults())
+        let has_silent_break = self.faults.iter().any(|fault| {
+            matches!(fault.action, Action::BreakConnections { how: Break::Silent, .. })
+        });
+        let recoveries = 1 + self.permanent_faults() + u64::from(has_silent_break);
+        scenario.drain_timeout(input_duration) * recoveries
     }
 
     /// Returns a copy without the times and targets that a run resolved, so that each fault fires

@@ -205,6 +205,7 @@ fn saved_jobs_that_were_false_alarms_pass() {
     run_saved("tasks-start-after-their-failure", 0, None);
     run_saved("rows-wait-for-a-new-leader", 0, None);
     run_saved("window-ahead-of-an-idle-join", 0, None);
+    run_saved("silent-break-outlasts-a-restart", 8_137_989, None);
     let outcome = run_saved("successor-completes-and-crashes", 0, None);
     assert!(outcome.violated_identities.is_empty(), "{:?}", outcome.violated_identities);
 }
