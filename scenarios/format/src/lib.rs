@@ -12,8 +12,7 @@
 //! * [`json`]: settings as JSON.
 //! * [`secrets`]: redacts passwords and tokens in settings.
 //! * [`scenario`]: the contents of a scenario.
-//! * [`allowance`]: the causes of data loss that `--allow` can accept.
-//! * [`concern`]: the warnings that are more than advice.
+//! * [`allowance`]: the causes of data loss and the warnings that `--allow` can accept.
 //! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: components and their wiring, as Storm describes them.
 //! * [`vertices`]: topologies that are described only by rates, costs and sizes.
