@@ -52,7 +52,9 @@ fn all_rows_are_searched_for_a_defect_whose_shape_the_script_has() {
         folder.write("rows.jsonl", &String::from_iter((0..2_500).map(row)));
         folder.shell(&format!("stormglass run job.sql --input readings=rows.jsonl {options}"))
     };
-    assert_says(&run(u32::MAX, ""), 0, "passed");
+    let avoiding = run(u32::MAX, "");
+    assert_says(&avoiding, 0, "passed");
+    assert!(!avoiding.out.contains("defect"), "{}", avoiding.out);
     assert_says(&run(2_400, ""), 1, "your rows meet a defect");
     assert_says(&run(2_400, "--allow lag-default"), 0, "your rows meet a defect");
 }

@@ -1,6 +1,6 @@
 //! Finds the known Flink defects that a given input can trigger, by running parts of the job.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use stormglass_api::component::Record;
 use stormglass_api::time::BEGINNING;
@@ -33,6 +33,15 @@ struct SteppedInput<'a> {
 struct KnownPart<'a> {
     input: SteppedInput<'a>,
     has_seen_all: &'a Cell<bool>,
+    /// The tests of one operator ask for the same changes again and again.
+    last: RefCell<Option<PartChanges>>,
+}
+
+struct PartChanges {
+    /// The number of the insert in its job.
+    insert: Option<usize>,
+    part: Relation,
+    changes: Vec<TimedChange>,
 }
 
 /// What the rows of an input say about the defects that only some rows trigger.
@@ -56,7 +65,8 @@ pub fn defects_shown_by(
     let has_seen_all = Cell::new(true);
     let search = |steps: &[InputStep]| {
         let input = SteppedInput { job: &script.job, steps };
-        find_kinds(script, &[Some(&KnownPart { input, has_seen_all: &has_seen_all })], suspects)
+        let known = KnownPart { input, has_seen_all: &has_seen_all, last: RefCell::default() };
+        find_kinds(script, &[Some(&known)], suspects)
     };
     let of_shape = search(&[]);
     let mut depending_on_rows = find_kinds(script, &[None], suspects);
@@ -69,13 +79,23 @@ pub fn defects_shown_by(
 
 impl DefectInput for KnownPart<'_> {
     fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
+        let number = self.input.job.inserts.iter().position(|other| std::ptr::eq(other, insert));
+        if let Some(last) = &*self.last.borrow()
+            && last.insert == number
+            && last.part == *part
+        {
+            return Some(last.changes.clone());
+        }
         let has_join = insert.relation.any(&|part| matches!(part.operator, Operator::Join { .. }));
         let limit = if has_join { MAX_CHANGES } else { MAX_CHANGES_OF_SUSPECTS };
         let changes = self.input.changes_within(insert, part, limit);
         if changes.is_none() && !self.input.steps.is_empty() {
             self.has_seen_all.set(false);
         }
-        Some(changes.unwrap_or_default())
+        let changes = changes.unwrap_or_default();
+        let last = PartChanges { insert: number, part: part.clone(), changes: changes.clone() };
+        self.last.replace(Some(last));
+        Some(changes)
     }
 
     fn records(&self, table: &str) -> Vec<&Record> {

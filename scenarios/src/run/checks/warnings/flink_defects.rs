@@ -50,6 +50,7 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
     };
     let mut met = Vec::new();
     let mut unsearched = Vec::new();
+    let mut avoided = Vec::new();
     let suspects = defects.iter().filter(|defect| is_unseen_harm(defect));
     let suspects = Vec::from_iter(suspects.map(|defect| defect.kind));
     if !suspects.is_empty() && !input.orders.is_empty() {
@@ -58,6 +59,8 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
         met = shown.met;
         if input.is_cut_short || !shown.has_seen_all {
             unsearched = shown.depending_on_rows;
+        } else if !input.has_generated_rows {
+            avoided = shown.depending_on_rows;
         }
     }
     defects.cold_sort_by_key(|defect| defect.location.start);
@@ -72,7 +75,7 @@ pub(super) fn warnings(setup: &Setup, outcome: &RunOutcome) -> Vec<Warning> {
             Warning::FlinkDefectMet { place, sink, kind, defect }
         } else if is_unseen_harm(found) && unsearched.contains(found) {
             Warning::FlinkDefectUnsearched { place, sink, kind, defect }
-        } else if found.kind.is_allowed(&scenario.allow_hazards) {
+        } else if avoided.contains(found) || found.kind.is_allowed(&scenario.allow_hazards) {
             continue;
         } else {
             Warning::FlinkDefect { place, defect }
