@@ -357,6 +357,14 @@ impl Stores {
             return UploadStatus::Durable;
         }
         cx.probe(Probe::UploadRetried);
+        // A store that cannot reach its peers blames each of them in turn. It would stay first in
+        // each pipeline of this file, and of the next ones.
+        if let Some(head) = upload.head()
+            && upload.failed().count() > 0
+            && !stores.contains(head)
+        {
+            *self.suspicion.entry(head).or_default() += 1;
+        }
         upload.on_pipeline_failed(stores);
         self.start(&mut upload, cx);
         if upload.head().is_none() && self.are_enough_open() {

@@ -92,6 +92,16 @@ fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
 }
 
 #[test]
+fn uploads_avoid_a_store_that_cannot_reach_its_peers() {
+    let folder = Folder::new("store-apart");
+    let case =
+        include_str!("../../../../tests/cases/progress/store-apart-from-its-peers.case.json");
+    folder.write("job.case.json", case);
+    let report = flat(&folder.shell("stormglass replay job.case.json --recorded").out);
+    assert!(report.contains("passed at-least-once, 1 record checked"), "{report}");
+}
+
+#[test]
 #[ignore = "slow: a few seconds"]
 fn medium_work_on_a_saturated_disk_may_outlast_the_convergence_timeout() {
     let report = run("saturated-disk-with-active-replication", "--seed 23874");
