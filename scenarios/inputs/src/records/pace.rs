@@ -146,6 +146,16 @@ impl<'a> Sample<'a> {
         self.is_streamed(|table| table.connector == TableConnector::Jdbc)
     }
 
+    /// Whether the script also streams a table that is not scanned from a database.
+    fn has_other_stream(&self) -> bool {
+        let Some((parsed, _)) = self.table else { return false };
+        parsed.script().sources().iter().any(|table| {
+            table.connector != TableConnector::Jdbc
+                && !table.is_internal
+                && !parsed.script().is_looked_up(&table.name)
+        })
+    }
+
     /// Whether all rows exist before the job starts, regardless of their times.
     fn is_scanned(&self) -> bool {
         self.is_database_scan()
@@ -212,8 +222,9 @@ impl<'a> Sample<'a> {
     /// Sets the arrival times of records that have no recorded time. `others` are the sorted
     /// arrivals of all records that do.
     fn spread(&mut self, others: &[Instant]) {
-        let is_at_start =
-            self.is_database_scan() || !others.is_empty() && self.is_streamed(is_bounded);
+        // If all input came at the start, each fault would strike before the job runs.
+        let is_at_start = self.is_database_scan() && self.has_other_stream()
+            || !others.is_empty() && self.is_streamed(is_bounded);
         self.source = if is_at_start { PaceSource::Start } else { PaceSource::Spread };
         let order = sorted(&mut self.logs.iter().flat_map(PartitionLog::arrivals));
         let rate = self.even_rate();
