@@ -14,9 +14,8 @@ const WORDS: &[&str] =
     &["input.rate = '30/s'", "input.words.count = 180", "input.words.vocabulary = <<12|2000>>"];
 const FLIGHTS: &[&str] = &[
     "input.rate = '30/s'",
-    "input.csv = { file = 'flights.csv', lenient = true, by-position = true, \
-     limit = 180<<|, key = 'origin', \
-     timestamp = 'departure', headers = ['destination']>> }",
+    "input.csv = { file = 'flights.csv', limit = 180<<|, lenient = true, by-position = true, \
+     key = 'origin', timestamp = 'departure', headers = ['destination']>> }",
 ];
 const GENERATOR: &[&str] = &["input.rate = '30/s'", "input.generator.limit = 180"];
 const ORDERS: &[&str] = &["input.generator.name = 'orders'"];
@@ -199,9 +198,8 @@ fn draw_new_query(draft: &mut Draft<'_>) {
 
 const ORDER_FILE: &[&str] = &[
     "input.rate = '2/s'",
-    "input.jsonl = { file = 'example-orders.jsonl', lenient = true, unread-headers = true, \
-     limit = 11, key = 'region', timestamp = 'id', \
-     headers = ['status'] }",
+    "input.jsonl = { file = 'example-orders.jsonl', limit = 11, key = 'region', timestamp = 'id', \
+     headers = ['status']<<|, lenient = true, unread-headers = true>> }",
 ];
 const ORDER_ROWS: &[&str] = &["input.rate = '15/s'", "input.rows = { count = 120, limit = 90 }"];
 
