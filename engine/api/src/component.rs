@@ -349,6 +349,8 @@ pub trait TaskHost: BoltContext {
     fn root(&self) -> Root;
     /// Returns the id of the current tuple or record, for use as an anchor.
     fn current(&self) -> MessageId;
+    /// Whether an acker tracks the current tuple, so that it times out unless it is acked.
+    fn is_tracked(&self) -> bool;
     /// Returns the tasks to which the stream's groupings route a tuple, without emitting it.
     fn choose_tasks(&mut self, stream: &str, values: &[Value]) -> Vec<TaskId>;
     /// Emits a tuple to the given tasks, skipping those that do not subscribe to the stream.

@@ -995,6 +995,9 @@ impl TaskHost for Emitter<'_, '_, '_> {
     fn current(&self) -> MessageId {
         MessageId { generation: self.env.generation, number: self.input.number }
     }
+    fn is_tracked(&self) -> bool {
+        !self.outbox.is_unanchored()
+    }
     fn choose_tasks(&mut self, stream: &str, values: &[Value]) -> Vec<TaskId> {
         self.outbox.choose_tasks(self.stream(stream), values)
     }

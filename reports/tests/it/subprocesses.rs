@@ -385,6 +385,19 @@ fn medium_tuples_that_fail_for_good_are_lost() {
     }
 }
 
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_an_untracked_tuple_on_which_a_bolt_raises_is_lost_unless_it_is_acked_later() {
+    let raises = "send('error', msg='KeyError') if values[1] % 10 == 0 else emit(*values)";
+    let retries = format!("{raises}\nheld.append(id)\nif n % 25 == 0: ack(*held); held.clear()");
+    for (bolt, code, text) in [(raises, 1, "5 tuples lost in work"), (&retries, 0, "none lost")] {
+        let Some(folder) = job("raised", ["n > 50 or emit(n % 3, n)", "None"], bolt) else {
+            return;
+        };
+        assert_says(&folder.shell("stormglass run job.yaml --set fault=[]"), code, text);
+    }
+}
+
 /// Sends 400 tuples whose second value is the attempt, and sends a failed one again.
 const RETRYING: [&str; 2] = ["n > 400 or emit(n, 0, id=n)", "emit(number, 1, id=number)"];
 const FAILS_FIRST_ATTEMPT: &str = "send('fail', id=id) if values[0] % 10 == 0 == values[1] else";

@@ -18,8 +18,11 @@ pub enum OutcomeRule {
     ReopenedWindows,
     /// A row waits for a watermark that no further input can advance.
     StuckWatermark,
-    /// An integer sum overflows its type.
+    /// A sum overflows its type.
     WrappedSums,
+    /// A number does not fit the type of its column, of a `CAST` or of a calculation. An integer
+    /// wraps around, and a decimal becomes null.
+    Overflow,
     /// The `NOT NULL` enforcer of a sink drops a row.
     NotNull,
     /// A bolt fails a tuple, and no spout replays it.
@@ -61,7 +64,14 @@ impl OutcomeRule {
 
     /// Whether the input and the job alone determine the count, whatever happens in a run.
     pub const fn follows_from_input(self) -> bool {
-        matches!(self, Self::ParseErrors | Self::StuckWatermark | Self::WrappedSums | Self::NotNull)
+        matches!(
+            self,
+            Self::ParseErrors
+                | Self::StuckWatermark
+                | Self::WrappedSums
+                | Self::Overflow
+                | Self::NotNull
+        )
     }
 
     /// Returns the noun for the items that the rule counts.

@@ -18,7 +18,7 @@ pub(crate) mod barriers;
 mod changelog;
 pub(crate) mod mechanism;
 mod message_counts;
-mod record_account;
+pub(crate) mod record_account;
 pub(crate) mod record_sets;
 
 use mechanism::RecoveryChecker;

@@ -25,6 +25,9 @@ pub trait Journal: Any + Debug + Send + Sync {
     fn logs(&self) -> Vec<(Instant, TaskId, &str)>;
     /// Returns the number of failed tuples that a spout never replayed, and an example.
     fn unreplayed(&self, spout: &Component) -> (u64, Option<String>);
+    /// Returns the record of each tuple that a bolt has dropped after an error, and that no acker
+    /// tracks.
+    fn abandoned(&self, bolt: &Component) -> Vec<Root>;
     /// Returns, for each new tuple of a shell spout, the input record under which it was emitted.
     fn carriers(&self, spout: &Component) -> Vec<Root>;
 }

@@ -47,6 +47,11 @@ pub(crate) enum Fact {
     /// An emission for which a real Storm would have ended the worker.
     Defect(String),
     Unanchored(Arc<Vec<Value>>),
+    /// A bolt has reported an error for a tuple that no acker tracks, and has not acked or failed it.
+    Raised {
+        id: u64,
+        root: Root,
+    },
     /// A spout has read a record. `unreplayed` is the first failed tuple that it has not emitted
     /// again.
     Read {
@@ -82,6 +87,8 @@ pub(crate) struct Incarnation {
     defects: BTreeSet<String>,
     /// The tuples that a bolt has emitted without an anchor.
     pub(crate) unanchored: Vec<Arc<Vec<Value>>>,
+    /// The records of [`Fact::Raised`], by the id of their tuple.
+    raised: BTreeMap<String, Root>,
     /// The input record that carried each new tuple of a spout.
     carriers: Vec<Root>,
     /// The time of the spout's last new tuple.
@@ -140,6 +147,7 @@ impl SubprocessJournal {
                 times: Vec::new(),
                 defects: BTreeSet::new(),
                 unanchored: Vec::new(),
+                raised: BTreeMap::new(),
                 carriers: Vec::new(),
                 last_taken: at,
                 unreplayed: None,
@@ -148,6 +156,14 @@ impl SubprocessJournal {
             (Fact::Exchange(exchange), Some(incarnation)) => {
                 incarnation.dialogue.exchanges.push(Arc::clone(exchange));
                 incarnation.times.push(at);
+                for answer in &exchange.answers {
+                    if let Answer::Ack(id) | Answer::Fail(id) = answer {
+                        incarnation.raised.remove(id);
+                    }
+                }
+            }
+            (Fact::Raised { id, root }, Some(incarnation)) => {
+                incarnation.raised.insert(id.to_string(), *root);
             }
             (Fact::Defect(text), Some(incarnation)) => {
                 incarnation.defects.insert(text.clone());
@@ -273,6 +289,12 @@ impl SubprocessJournal {
         ];
         Some(parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
             .filter(|text| !text.is_empty())
+    }
+
+    /// Returns the record of each untracked tuple on which a bolt has reported an error, and that
+    /// it has neither acked nor failed since. No timeout replays these.
+    pub fn abandoned(&self, bolt: &Component) -> impl Iterator<Item = Root> {
+        self.incarnations_of(bolt).flat_map(|incarnation| incarnation.raised.values().copied())
     }
 
     /// Returns the emissions that would crash a real Storm worker.

@@ -20,7 +20,7 @@ use stormglass_sim::time::Span;
 
 use crate::dialogues::{Fact, SubprocessEvent};
 use crate::handshake::StormJob;
-use crate::protocol::{Answer, Emit, Request, last_lines};
+use crate::protocol::{Answer, ERROR_PREFIX, Emit, Request, last_lines};
 use crate::subprocess::{ExternalProgram, Subprocess};
 use crate::values::{from_json, java_class, list_to_json, quoted};
 
@@ -62,6 +62,8 @@ struct Shell {
     tasks: Vec<Option<TaskId>>,
     /// Set by the first error. The subprocess gets no request after it.
     error: Option<ComponentError>,
+    /// Whether the subprocess has answered the last request with Storm's command `error`.
+    has_raised: bool,
 }
 
 /// Returns the task's interface to the simulated cluster.
@@ -80,6 +82,7 @@ impl Shell {
             spec: Arc::new(spec),
             tasks: Vec::new(),
             error: None,
+            has_raised: false,
         }
     }
 
@@ -122,10 +125,12 @@ impl Shell {
         mut handle: impl FnMut(&Answer, Option<Routed>, &mut dyn TaskHost) -> Result<(), String>,
     ) -> Outcome {
         self.error.clone().map_or(Ok(()), Err)?;
+        self.has_raised = false;
         let mut next = Some(request);
         while let Some(request) = next.take() {
             let exchange = self.subprocess.ask(request);
             report(host, Fact::Exchange(Arc::clone(&exchange)));
+            self.has_raised |= exchange.logs.iter().any(|text| text.starts_with(ERROR_PREFIX));
             for answer in &exchange.answers {
                 let handled = match answer {
                     Answer::Broken(failure) => {
@@ -315,7 +320,14 @@ impl Bolt for ShellBolt {
         let host = host(cx)?;
         let component = Topology::of_host(host).component(tuple.source).name.clone();
         let task = self.shell.number_of(host.sender()).expect("a sink emits nothing");
-        self.deliver(&component, tuple.stream, task, tuple.values, tuple.id, host)
+        self.deliver(&component, tuple.stream, task, tuple.values, tuple.id, host)?;
+        if self.shell.has_raised
+            && !host.is_tracked()
+            && self.open.contains_key(&self.last_id.to_string())
+        {
+            report(host, Fact::Raised { id: self.last_id, root: tuple.root });
+        }
+        Ok(())
     }
 
     fn on_tick(&mut self, cx: &mut dyn BoltContext) -> Outcome {

@@ -24,6 +24,7 @@ pub mod description;
 pub mod files;
 mod initial_rows;
 mod metadata;
+pub mod overflow;
 mod plain_rows;
 mod record_parts;
 mod records;

@@ -83,6 +83,67 @@ fn a_generated_table_excuses_only_its_own_losses() {
     }
 }
 
+/// Writes a script that inserts a query over the table `t`, which has three rows, into `o`.
+fn with_numbers(name: &str, source_type: &str, sink_type: &str, query: &str) -> Folder {
+    let folder = Folder::new(name);
+    let script = format!(
+        "CREATE TABLE t (k INT, v {source_type}, square AS k * k)
+           WITH ('connector' = 'kafka', 'format' = 'json');
+         CREATE TABLE o (k INT, v {sink_type}) WITH ('connector' = 'print');
+         INSERT INTO o {query};"
+    );
+    folder.write("job.sql", &script);
+    folder.write("t.jsonl", "{\"k\":1,\"v\":60}\n{\"k\":1,\"v\":70}\n{\"k\":70000,\"v\":300}\n");
+    folder
+}
+
+#[test]
+fn a_number_that_does_not_fit_its_type_is_a_hazard_if_the_result_needs_it() {
+    let run = format!("{RUN_SCRIPT} --set fault=[]");
+    let all = "SELECT k, v FROM t";
+    let totals = "SELECT k, SUM(v) FROM t GROUP BY k";
+    let narrowed = "SELECT k, CAST(v AS TINYINT) AS b, v FROM t";
+    let guarded = "SELECT k, CASE WHEN v < 128 THEN CAST(v AS TINYINT) END FROM t";
+    for (source_type, sink_type, query, text) in [
+        ("DECIMAL(4,2)", "DOUBLE", all, "1 row altered in t: in"),
+        (
+            "DECIMAL(9,2)",
+            "DECIMAL(4,2)",
+            all,
+            "300.00 does not fit DECIMAL(4, 2), and becomes null",
+        ),
+        ("DECIMAL(9,2)", "DECIMAL(4,2)", totals, "2 rows altered in o"),
+        ("DECIMAL(38,36)", "DOUBLE", &totals.replace("GROUP", "WHERE k = 1 GROUP"), "38 digits"),
+        ("INT", "INT", &format!("SELECT k, b FROM ({narrowed})"), "does not fit TINYINT"),
+        ("INT", "INT", "SELECT k, square FROM t", "70000 * 70000 does not fit INT"),
+        ("INT", "INT", "SELECT k, v FROM t WHERE k * k > 2000000000", "1 row altered in o"),
+    ] {
+        let folder = with_numbers("overflow", source_type, sink_type, query);
+        assert_says(&folder.shell(&run), 1, text);
+        let allowed = format!("{run} --allow overflow,wrapped-sums,sum-after-overflow");
+        assert_says(&folder.shell(&allowed), 0, "altered");
+    }
+    for query in [
+        all,
+        guarded,
+        &format!("SELECT k, b FROM ({narrowed}) WHERE v < 128"),
+        "SELECT k, CAST(k AS BIGINT) * k FROM t",
+        "SELECT k, TRY_CAST(v AS DECIMAL(2, 0)) FROM t",
+    ] {
+        assert_says(&with_numbers("fitting", "INT", "BIGINT", query).shell(&run), 0, "none lost");
+    }
+}
+
+#[test]
+fn the_default_crash_strikes_while_a_database_is_scanned() {
+    let folder = with_numbers("scanned", "INT", "INT", "SELECT k, v FROM t");
+    let jdbc = "'jdbc', 'url' = 'jdbc:postgresql://host/db', 'table-name' = 't'";
+    folder.write("job.sql", &folder.read("job.sql").replace("'kafka', 'format' = 'json'", jdbc));
+    let output = folder.shell(RUN_SCRIPT);
+    assert_says(&output, 0, "restart");
+    assert!(!output.out.contains("no restarts"), "{}", output.out);
+}
+
 #[test]
 fn repeats_are_limited_for_each_sink() {
     let inserts = "INSERT INTO o SELECT * FROM t; INSERT INTO p SELECT * FROM t WHERE k < 0";

@@ -120,6 +120,10 @@ impl Journal for Subprocesses {
         self.0.unreplayed(spout)
     }
 
+    fn abandoned(&self, bolt: &Component) -> Vec<Root> {
+        self.0.abandoned(bolt).collect()
+    }
+
     fn carriers(&self, spout: &Component) -> Vec<Root> {
         self.0.carriers(spout).collect()
     }

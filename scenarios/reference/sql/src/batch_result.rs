@@ -45,19 +45,31 @@ pub struct BatchResult {
     pub losses: QueryLosses,
 }
 
-/// The values and rows that SQL's rules lose without an error, through integer overflow or the
+/// The values and rows that SQL's rules lose without an error, through overflow or the
 /// `NOT NULL` enforcer. The batch result includes these losses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryLosses {
-    /// Number of sums of integers.
+    /// Number of sums of integers or decimals.
     pub sums: u64,
     /// The smallest factor by which one of them can grow within its type.
     pub headroom: Option<u128>,
     pub wrapped_sums: u64,
-    /// The call and the exact value of the first one.
-    pub first_sum: Option<(TextRange, i128)>,
+    /// The call of the first one, and its value and remedy.
+    pub first_sum: Option<(TextRange, String)>,
+    /// The first other number that overflows, whether or not the result needs it.
+    pub overflow: Option<Overflow>,
     /// Number of rows that the `NOT NULL` enforcer drops.
     pub null_rows: u64,
+}
+
+/// A number that does not fit its type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overflow {
+    /// Number of rows that such numbers can alter.
+    pub rows: u64,
+    pub location: TextRange,
+    /// The calculation, and its result.
+    pub problem: String,
 }
 
 /// Inclusive bounds of the wall clocks of a run, in milliseconds since 1970.
@@ -149,13 +161,15 @@ fn format_column(lines: &mut [Line], column: usize, ty: SqlType) {
     }
 }
 
-/// Returns the error of an expression that decides whether a row exists, or a value of a row that
-/// does exist.
-fn failure(line: &Line) -> Option<String> {
-    match &line.uncertainty {
-        Some(uncertainty) => uncertainty.error.clone(),
-        None => line.cells.iter().find_map(|cell| cell.origin()?.error.clone()),
-    }
+/// Returns the origin and the message of a `cause` that decides whether a row exists, or a value of
+/// a row that does exist.
+fn decided_by(line: &Line, cause: OpenCause) -> Option<(&Origin, &String)> {
+    let has_cause = |origin: &&Origin| origin.cause == cause;
+    let origin = match &line.uncertainty {
+        Some(uncertainty) => Some(uncertainty).filter(has_cause),
+        None => line.cells.iter().filter_map(Cell::origin).find(has_cause),
+    }?;
+    Some((origin, origin.error.as_ref()?))
 }
 
 impl BatchResult {
@@ -164,14 +178,24 @@ impl BatchResult {
         types: Vec<SqlType>,
         key: Option<Vec<usize>>,
     ) -> Result<BatchResult, NoBatchResult> {
-        if let Some(error) = lines.iter().find_map(failure) {
-            return Err(ComponentError(error).into());
+        if let Some((_, error)) = lines.iter().find_map(|line| decided_by(line, OpenCause::Failure))
+        {
+            return Err(ComponentError(error.clone()).into());
         }
         for (at, ty) in types.iter().enumerate().filter(|(_, ty)| !ty.is_integer() && !ty.is_text())
         {
             format_column(&mut lines, at, *ty);
         }
         Ok(BatchResult { lines, types, key, losses: QueryLosses::default() })
+    }
+
+    /// Returns the first overflow that reaches a row, if the evaluation has left those open.
+    pub(crate) fn overflow(&self) -> Option<Overflow> {
+        let mut reached =
+            self.lines.iter().filter_map(|line| decided_by(line, OpenCause::Overflow));
+        let (origin, problem) = reached.next()?;
+        let rows = 1 + reached.count() as u64;
+        Some(Overflow { rows, location: origin.start..origin.end, problem: problem.clone() })
     }
 
     /// Prepares the comparison with rows that have [`sorted_maps`].

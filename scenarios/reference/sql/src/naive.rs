@@ -23,6 +23,7 @@ use stormglass_sql_plan::physical::facts::{OverCallSite, PlannedJob, PlannedSink
 use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
 
 use self::context::{Context, Database, Inputs, Moment};
+use self::overflow::OnOverflow;
 use crate::batch_result::{BatchResult, ClockRange, NoBatchResult};
 use crate::cell::OpenCause;
 use crate::line::Line;
@@ -42,6 +43,7 @@ mod matcher;
 mod names;
 mod order;
 mod over;
+mod overflow;
 mod partitions;
 mod patterns;
 mod queries;
@@ -67,6 +69,7 @@ pub struct SinkQuery {
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,
     pub(crate) gaps: InputGaps,
+    pub(crate) leaves_overflows_open: bool,
 }
 
 impl SinkQuery {
@@ -86,6 +89,7 @@ impl SinkQuery {
             event_time_calls: planned.event_time_calls.clone(),
             clock: None,
             gaps: InputGaps::default(),
+            leaves_overflows_open: false,
         }
     }
 
@@ -111,6 +115,9 @@ impl SinkQuery {
         database.lacks_literals =
             internal_tables.any(|table| self.gaps.removed.contains_key(&table.name));
         database.event_time_calls = &self.event_time_calls;
+        if self.leaves_overflows_open {
+            database.on_overflow = OnOverflow::LeaveOpen;
+        }
         let mut lines = Vec::new();
         for insert in &self.inserts {
             let context = Context::of_insert(&database, insert);

@@ -38,6 +38,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
 use crate::checkers::checker::RunDescription;
+use crate::checkers::delivery_guarantee::record_account::LostRecords;
 use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };
@@ -301,12 +302,7 @@ impl ChangelogChecker {
                         && !effects.applied.iter().any(|applied| applied.has_record(*root))
                 }));
             }
-            if !lost.is_empty() {
-                let (component, records) = (component.id, lost.len() as u64);
-                lost.truncate(5);
-                let finding = Finding::RecordsWithoutEffect { component, records, first: lost };
-                findings.report(self.dataflow.subject_of(component), finding, []);
-            }
+            LostRecords { component: component.id, roots: lost }.report(&self.dataflow, findings);
         }
     }
 }

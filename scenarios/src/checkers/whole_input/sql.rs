@@ -323,24 +323,27 @@ impl<'a> SqlCheck<'a> {
     }
 
     /// Returns the losses that remain if the generated tables are empty, given those over the whole
-    /// input.
+    /// input. An overflow counts only if it reaches the result.
     fn own_losses(&self, oracle: &SinkOracle, total: &QueryLosses) -> QueryLosses {
-        if total.wrapped_sums + total.null_rows == 0 {
+        let has_losses = total.wrapped_sums + total.null_rows > 0 || total.overflow.is_some();
+        let mut input = self.run.partitions();
+        if !has_losses || !input.iter().any(|partition| self.is_own(partition)) {
             return QueryLosses::default();
         }
-        let (topology, mut input) = (&self.run.dataflow.topology, self.run.partitions());
-        match input.iter().filter(|partition| self.is_own(partition)).count() {
-            0 => return QueryLosses::default(),
-            own if own == input.len() => return total.clone(),
-            _ => {}
-        }
+        let has_generated = !input.iter().all(|partition| self.is_own(partition));
         for generated in input.iter_mut().filter(|partition| !self.is_own(partition)) {
             generated.log = generated.log.records().take(0).collect();
         }
+        let topology = &self.run.dataflow.topology;
         let own =
             InputComparison::new(self.oracle, topology, input, ReadOrder::OfSources(topology));
         // If the query fails on the user's tables alone, all losses count as the user's.
-        own.batch_result(oracle).map_or_else(|_| total.clone(), |batch_result| batch_result.losses)
+        let mut losses = total.clone();
+        if has_generated && let Ok(batch_result) = own.batch_result(oracle) {
+            losses = batch_result.losses;
+        }
+        losses.overflow = losses.overflow.and_then(|first| own.overflow_in_result(oracle, first));
+        losses
     }
 
     /// Supplies the facts that otherwise come from the audit, which a job on Flink does not have.

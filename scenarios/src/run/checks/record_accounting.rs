@@ -13,13 +13,17 @@ use stormglass_api::topology::{Component, Topology};
 use stormglass_engine::identity_bugs::SILENT_LOSS;
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, Scenario};
+use stormglass_reference_sql::batch_result::Overflow;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::time::Instant;
+use stormglass_sql_formats::table::overflow::DecimalCheck;
+use stormglass_sql_functions::column::Column;
 use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
 use crate::checkers::Checkers;
+use crate::checkers::delivery_guarantee::record_account::LostRecords;
 use crate::outcome::account::Identity;
 use crate::outcome::record_outcomes::OutcomeEffect::{Altered, Lost, Repeated};
 use crate::outcome::record_outcomes::{
@@ -65,6 +69,7 @@ pub(super) fn check(
     if setup.next_redeployment().is_none() {
         for spout in setup.topology.spouts() {
             collector.add_parse_errors(spout);
+            collector.add_overflowing_fields(spout);
             collector.add_late_records(spout);
             collector.add_removed_records(spout);
         }
@@ -81,6 +86,7 @@ pub(super) fn check(
         setup.topology.components().iter().for_each(|place| collector.add_failed_tuples(place));
         collector.add_repeated_rows();
         collector.add_lost_state();
+        collector.add_reported_losses();
         records = (!has_resumed).then(|| collector.account());
     }
     let Collector { record_outcomes, uncounted, .. } = collector;
@@ -250,6 +256,25 @@ impl Collector<'_> {
         self.add(nulled, spout, &[spout]);
     }
 
+    /// Adds the user's records with a decimal that is too large for its column.
+    fn add_overflowing_fields(&mut self, spout: &Component) {
+        let Setup { scenario, topology, log, .. } = self.setup;
+        let codec = scenario.origin.script().and_then(|origin| origin.script().codec(&spout.name));
+        let Some(check) = codec.and_then(|codec| DecimalCheck::of(codec.0)) else { return };
+        let mut nulled = RecordOutcome::new(OutcomeRule::Overflow, Altered, &spout.name, 0);
+        for partition in spout.partitions.clone().filter(|partition| self.is_own(*partition)) {
+            for (offset, record) in (0..).zip(log.partitions[usize::from(partition)].records()) {
+                let Some(Column { name, ty, .. }) = check.overflow(&record) else { continue };
+                nulled.count += 1;
+                nulled.detail.get_or_insert_with(|| {
+                    let record = topology.record_name(Root::new(Partition(partition), offset));
+                    format!("in {record}, `{name}` does not fit {ty}, and is null; widen it")
+                });
+            }
+        }
+        self.add(nulled, spout, &[spout]);
+    }
+
     /// Adds the records of a spout that bolts have dropped as late, unless a late output received
     /// them.
     fn add_late_records(&mut self, spout: &Component) {
@@ -293,8 +318,8 @@ impl Collector<'_> {
         self.lost.extend(removed);
     }
 
-    /// Adds the sums that overflowed and the rows that a `NOT NULL` constraint dropped in the query
-    /// of a SQL sink.
+    /// Adds the numbers that overflowed and the rows that a `NOT NULL` constraint dropped in the
+    /// query of a SQL sink.
     fn add_query_losses(&mut self, sink: &Component) {
         let Checkers { dataflow, audit, .. } = self.checkers;
         let oracle = JobOracle::of(&self.setup.topology).and_then(|job| job.sink(&sink.name));
@@ -311,16 +336,22 @@ impl Collector<'_> {
         };
         let mut sums =
             RecordOutcome::new(OutcomeRule::WrappedSums, Altered, &sink.name, losses.wrapped_sums);
-        let first = self.setup.scenario.origin.script().zip(losses.first_sum.as_ref());
-        sums.detail = first.map(|(script, (location, sum))| {
-            let place = script.place(location);
-            format!("the SUM in {place} is {sum}; widen its argument with CAST, and its column")
+        let script = self.setup.scenario.origin.script();
+        sums.detail = script.zip(losses.first_sum.as_ref()).map(|(script, (location, problem))| {
+            format!("the SUM in {} {problem}", script.place(location))
         });
         self.add_as(
             RecordOutcome { among: losses.sums, ..sums },
             own_losses.wrapped_sums > 0,
             &[sink],
         );
+        if let Some(Overflow { rows, location, problem }) = &own_losses.overflow {
+            let place = script.map(|script| format!("in {}, ", script.place(location)));
+            let detail = Some(format!("{}{problem}; widen that type", place.unwrap_or_default()));
+            let altered = RecordOutcome::new(OutcomeRule::Overflow, Altered, &sink.name, *rows);
+            let is_own = true;
+            self.add_as(RecordOutcome { detail, ..altered }, is_own, &[sink]);
+        }
         let nulls = RecordOutcome::new(OutcomeRule::NotNull, Lost, &sink.name, losses.null_rows);
         self.add_as(nulls, own_losses.null_rows > 0, &[sink]);
         if losses.null_rows > 0 {
@@ -373,18 +404,16 @@ impl Collector<'_> {
         deviations.filter(|rows| rows.cause == *cause).map(|rows| rows.count).sum()
     }
 
-    /// Counts the records that a violation calls lost as lost, so that both numbers agree. Those
-    /// that were lost behind their first receiver have counted as used.
-    fn add_reported_losses(&self, account: &mut RecordAccount) {
-        let losses = self.outcome.violations().iter().filter_map(|found| match found.finding {
-            Finding::RecordsWithoutEffect { records, .. } => Some(records),
-            _ => None,
-        });
-        let reported = losses.max().unwrap_or(0);
-        let without_outcome = reported.min(account.unexplained());
-        let lost_later = (reported - without_outcome).min(account.used);
-        account.used -= lost_later;
-        account.lost += without_outcome + lost_later;
+    /// Counts the records that a violation calls lost as lost, so that both numbers agree.
+    fn add_reported_losses(&mut self) {
+        for violation in self.outcome.violations() {
+            let Finding::RecordsWithoutEffect { component, .. } = violation.finding else {
+                continue;
+            };
+            let losses = self.outcome.findings.evidence.all::<LostRecords>();
+            let own = losses.filter(|lost| lost.component == component);
+            self.lost.extend(own.flat_map(|lost| &lost.roots));
+        }
     }
 
     /// Returns the reason why a loss through a failure is acceptable, if it is.
@@ -404,6 +433,11 @@ impl Collector<'_> {
                 });
                 self.lost.insert(*root);
             }
+        }
+        for root in outcome.subprocesses.own.iter().flat_map(|own| own.abandoned(place)) {
+            tuples += 1;
+            detail.get_or_insert_with(|| "it raises errors on tuples that no acker tracks".into());
+            self.lost.insert(root);
         }
         // With faults, the failed tuples are taken from the fault-free run, and the comparison of
         // rows shows any further loss.
@@ -514,7 +548,6 @@ impl Collector<'_> {
         if scenario.guarantee == Guarantee::AtMostOnce {
             account.lost += account.unexplained().min(self.outcome.duplicates.lost);
         }
-        self.add_reported_losses(&mut account);
         // The broker has dropped records that the job still waits for.
         let expired = self
             .record_outcomes

@@ -15,10 +15,14 @@ use stormglass_topologies::Registry;
 /// Returns the table that a script publishes for these records. `;` separates both records and
 /// rows.
 fn published(script: &str, records: &str, partitions: u16) -> String {
+    published_with("", script, records, partitions)
+}
+
+fn published_with(settings: &str, script: &str, records: &str, partitions: u16) -> String {
     let input =
         format!("rate = \"1k/s\", partitions = {partitions}, csv = {{ file = \"in.csv\" }}");
     let topology = format!("topology.name = \"q\"\ntopology.sql = '''\n{script}\n'''");
-    let text = format!("name = \"q\"\ninput = {{ {input} }}\n{topology}");
+    let text = format!("name = \"q\"\n{settings}\ninput = {{ {input} }}\n{topology}");
     let load =
         |_: &str| Ok(InputFile::from_text(format!("record\n{}", records.replace(';', "\n"))));
     let setup = Scenario::parse(&text, "q.toml")
@@ -91,7 +95,8 @@ fn decimals_of_38_digits_are_joined_and_aggregated_exactly() {
 #[test]
 fn a_sum_that_overflows_stays_null() {
     let script = "CREATE TABLE t (d DECIMAL(38, 0)); SELECT SUM(d) FROM t";
-    assert_eq!(published(script, "9e37;9e37;5", 1), "null");
+    let allowed = "allow-hazards = ['wrapped-sums']";
+    assert_eq!(published_with(allowed, script, "9e37;9e37;5", 1), "null");
 }
 
 #[test]

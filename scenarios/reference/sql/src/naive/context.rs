@@ -19,6 +19,7 @@ use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
+use super::overflow::OnOverflow;
 use crate::batch_result::{ClockRange, NoBatchResult, QueryLosses};
 use crate::cell::{Cell, OpenCause};
 use crate::line::Line;
@@ -54,6 +55,7 @@ pub(super) struct Database<'a> {
     pub(super) lacks_literals: bool,
     pub(super) event_time_calls: &'a [OverCallSite],
     pub(super) losses: Rc<RefCell<QueryLosses>>,
+    pub(super) on_overflow: OnOverflow,
     ties: std::cell::Cell<u64>,
 }
 
@@ -80,16 +82,17 @@ impl<'a> Inputs<'a> {
 
 impl<'a> Database<'a> {
     pub(super) fn new(tables: &'a [Table], inputs: Inputs<'a>, clock: Option<ClockRange>) -> Self {
-        let (lacks_literals, losses, ties) = Default::default();
+        let losses = Rc::default();
         Database {
             tables,
             inputs,
             clock,
             watermark: None,
-            lacks_literals,
+            lacks_literals: false,
             event_time_calls: &[],
+            on_overflow: OnOverflow::Note(Rc::clone(&losses)),
             losses,
-            ties,
+            ties: 0.into(),
         }
     }
 
@@ -169,12 +172,13 @@ impl<'a> Context<'a> {
     }
 
     pub(super) fn formula(&self, expression: &Expression, location: &TextRange) -> Formula {
+        let on_overflow = self.database.on_overflow.clone();
         if self.is_static() {
-            return Formula::new(expression, location, None);
+            return Formula::new(expression, location, None, on_overflow);
         }
         let mut expression = resolve_scalar(expression, self.zone);
         self.type_stubs(&mut expression);
-        Formula::new(&expression, location, self.database.clock)
+        Formula::new(&expression, location, self.database.clock, on_overflow)
     }
 
     pub(super) fn formulas(

@@ -90,12 +90,13 @@ impl Aggregator {
         }
     }
 
-    /// Records the headroom of an integer sum in `losses`, and whether it wraps around.
+    /// Records the headroom of an exact sum in `losses`, and whether it overflows.
     fn count_sum(&self, sum: i128) {
         let maximum: i128 = match self.sum_type() {
             SqlType::TinyInt => i8::MAX.into(),
             SqlType::SmallInt => i16::MAX.into(),
             SqlType::Int => i32::MAX.into(),
+            SqlType::Decimal(..) => 10_i128.pow(38) - 1,
             _ => i64::MAX.into(),
         };
         let mut losses = self.losses.borrow_mut();
@@ -104,7 +105,12 @@ impl Aggregator {
         losses.sums += self.copies.get();
         if !(-maximum - 1..=maximum).contains(&sum) {
             losses.wrapped_sums += self.copies.get();
-            losses.first_sum.get_or_insert((self.location.clone(), sum));
+            let problem = if self.sum_type().is_integer() {
+                format!("is {sum}; widen its argument with CAST, and its column")
+            } else {
+                "has over 38 digits, and is null; CAST its argument to a smaller scale".into()
+            };
+            losses.first_sum.get_or_insert((self.location.clone(), problem));
         }
     }
 

@@ -12,8 +12,9 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::TextRange;
 
+use super::overflow::{self, OnOverflow};
 use super::ranges::WideCall;
-use crate::batch_result::ClockRange;
+use crate::batch_result::{ClockRange, Overflow};
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible, combinations};
 use crate::line::Truth;
 
@@ -26,6 +27,9 @@ pub(super) struct Formula {
     is_deterministic: bool,
     location: TextRange,
     clock: Option<ClockRange>,
+    /// The parts of `expression` that can overflow.
+    risky_calls: Vec<Expression>,
+    on_overflow: OnOverflow,
 }
 
 pub(super) fn clock_reading(clock: Option<ClockRange>, origin: &Origin) -> Cell {
@@ -51,6 +55,7 @@ impl Formula {
         expression: &Expression,
         location: &TextRange,
         clock: Option<ClockRange>,
+        on_overflow: OnOverflow,
     ) -> Formula {
         let columns = RefCell::new(Vec::new());
         let expression = expression.remap_columns(&|column| {
@@ -62,6 +67,8 @@ impl Formula {
         });
         let is_deterministic = expression.is_deterministic();
         Formula {
+            risky_calls: overflow::risky_calls(&expression),
+            on_overflow,
             expression,
             columns: columns.take(),
             is_deterministic,
@@ -89,11 +96,27 @@ impl Formula {
         let read = || self.columns.iter().map(|at| &cells[*at]);
         let values: SmallVec<Value, 4> = read().map_while(|cell| cell.exact().cloned()).collect();
         if self.is_deterministic && values.len() == self.columns.len() {
+            if self.must_leave_overflow_open(&values) {
+                return self.eval_parts(&self.expression, &Vec::from_iter(read().cloned()));
+            }
             return self.eval_exact(&self.expression, &values);
         }
         let read = Vec::from_iter(read().cloned());
         let listed = self.is_deterministic.then(|| self.try_choices(&self.expression, &read));
         listed.flatten().unwrap_or_else(|| self.eval_parts(&self.expression, &read))
+    }
+
+    /// Looks for an overflow on these values, and notes it if it need not be left open.
+    fn must_leave_overflow_open(&self, values: &[Value]) -> bool {
+        let mut problems = self.risky_calls.iter().filter_map(|call| overflow::find(call, values));
+        let OnOverflow::Note(losses) = &self.on_overflow else { return problems.next().is_some() };
+        if losses.borrow().overflow.is_none()
+            && let Some(problem) = problems.next()
+        {
+            let location = self.location.clone();
+            losses.borrow_mut().overflow = Some(Overflow { rows: 1, location, problem });
+        }
+        false
     }
 
     fn eval_exact(&self, expression: &Expression, values: &[Value]) -> Cell {
@@ -144,6 +167,13 @@ impl Formula {
         }
         let columns = args.iter().enumerate().map(|(at, arg)| Expression::column(at, arg.ty));
         let call = &Expression::call(operation.clone(), columns.collect(), expression.ty);
+        if matches!(self.on_overflow, OnOverflow::LeaveOpen) && overflow::can_overflow(call) {
+            let values: Option<Vec<_>> =
+                operands.iter().map(|cell| cell.exact().cloned()).collect();
+            if let Some(problem) = values.and_then(|values| overflow::find(call, &values)) {
+                return Cell::unknown(OpenCause::Overflow, problem, &self.location);
+            }
+        }
         self.try_choices(call, &operands).unwrap_or_else(|| {
             let origin = operands.iter().filter_map(Cell::origin).max().expect("one is open");
             WideCall { call, operation, args, operands: &operands, origin }.eval()

@@ -96,10 +96,10 @@ impl ExactSum {
         self.magnitude = self.magnitude.saturating_add(low.unsigned_abs().max(high.unsigned_abs()));
     }
 
-    /// Returns the exact sum of integers, without wrapping around, if it has only one possible
+    /// Returns the sum of integers or decimals, without an overflow, if it has only one possible
     /// value.
     pub(super) fn unwrapped(&self, ty: SqlType) -> Option<i128> {
-        let is_exact = ty.is_integer() && self.low == self.high && self.magnitude < u128::MAX;
+        let is_exact = !ty.is_float() && self.low == self.high && self.magnitude < u128::MAX;
         is_exact.then_some(self.low)
     }
 

@@ -20,6 +20,7 @@ use stormglass_sql_syntax::TextRange;
 use super::context::{Context, Evaluated, Inputs, Moment, can_wait};
 use super::formula::{Formula, clock_reading};
 use super::grid::Grid;
+use super::overflow::can_overflow;
 use crate::cell::{Cell, OpenCause, Origin};
 use crate::line::{Arrival, Lane, Line};
 use crate::table_input::{InputChange, TableInput, physical_columns};
@@ -130,9 +131,12 @@ impl<'a> TableReader<'a> {
             if let Some(computed) = &table.computed[at]
                 && (!table.used[at]
                     || !computed.is_deterministic()
+                    || computed.any_part(&can_overflow)
                     || computed.reads_column(&is_open))
             {
-                recomputed.push((at, Formula::new(computed, &table.description.location, clock)));
+                let on_overflow = context.database.on_overflow.clone();
+                let location = &table.description.location;
+                recomputed.push((at, Formula::new(computed, location, clock, on_overflow)));
             }
         }
         TableReader {

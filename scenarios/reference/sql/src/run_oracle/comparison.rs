@@ -34,7 +34,7 @@ use super::reach::PatternIndex;
 use super::result_keys::{repeated_keys, result_keys};
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
-use crate::batch_result::{BatchResult, ClockRange, OpenCause, RowCounts};
+use crate::batch_result::{BatchResult, ClockRange, OpenCause, Overflow, RowCounts};
 use crate::naive::SinkQuery;
 use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
@@ -131,6 +131,14 @@ impl<'a> InputComparison<'a> {
 
     pub fn batch_result(&self, sink: &SinkOracle) -> Result<BatchResult, String> {
         self.evaluate(&sink.query)
+    }
+
+    /// Returns the first overflow that reaches the result of a sink. If the search is too large,
+    /// that is the `first` one of all.
+    pub fn overflow_in_result(&self, sink: &SinkOracle, first: Overflow) -> Option<Overflow> {
+        let mut query = sink.query.clone();
+        query.leaves_overflows_open = true;
+        self.evaluate(&query).map_or(Some(first), |batch_result| batch_result.overflow())
     }
 
     fn evaluate(&self, query: &SinkQuery) -> Result<BatchResult, String> {

@@ -24,6 +24,7 @@ use stormglass_reference::history::{ExecutionEntry, History};
 use stormglass_verdict::finding::{Finding, TupleId};
 use stormglass_verdict::report::Findings;
 
+use crate::checkers::delivery_guarantee::record_account::LostRecords;
 use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };
@@ -31,7 +32,6 @@ use crate::outcome::DuplicateFacts;
 
 /// Maximum depth below the root at which child numbers are tracked.
 const EXACT_DEPTH: u32 = 2;
-const MAX_LISTED_RECORDS: usize = 5;
 
 /// Tracks which records have taken effect in which component.
 #[derive(Clone, Debug)]
@@ -268,7 +268,7 @@ impl Lineage {
             if effects.applied.is_empty() {
                 continue;
             }
-            let (mut lost, mut first_lost) = (0, Vec::new());
+            let mut roots = Vec::new();
             for partition in 0..effects.exempt.0.len() {
                 let end = covered.end(&self.dataflow, component.id, Partition(partition as u16));
                 // A wrong offset can lie beyond the last record.
@@ -282,19 +282,11 @@ impl Lineage {
                 for offset in missing {
                     let root = Root::new(Partition(partition as u16), offset);
                     if !covered.in_flight.contains(&root) {
-                        lost += 1;
-                        if first_lost.len() < MAX_LISTED_RECORDS {
-                            first_lost.push(root);
-                        }
+                        roots.push(root);
                     }
                 }
             }
-            if lost > 0 {
-                let (component, records) = (component.id, lost);
-                let finding =
-                    Finding::RecordsWithoutEffect { component, records, first: first_lost };
-                findings.report(self.dataflow.subject_of(component), finding, []);
-            }
+            LostRecords { component: component.id, roots }.report(&self.dataflow, findings);
         }
     }
 
