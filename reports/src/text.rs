@@ -22,10 +22,13 @@ pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod wording;
 pub mod words;
 
 pub use inconclusive::describe_proof;
 pub use topic::describe_topic;
+pub use wording::Wording;
+pub(crate) use wording::permitted_violations;
 
 /// Describes the result of rerunning a pinned case.
 pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {

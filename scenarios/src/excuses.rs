@@ -1,7 +1,8 @@
 //! The table of all excuses. A violation fails its run unless one of them applies.
 //!
-//! An excuse of one checker is defined beside it. Those of `progress` are in [`stalls`], and those
-//! that span several invariants in [`general`]. Each module has the evidence that its excuses read.
+//! An excuse of one checker is defined beside it. Those of `progress` are in [`stalls`], those of
+//! the comparison with a run without faults in [`comparison`], and those that span several
+//! invariants in [`general`]. Each module has the evidence that its excuses read.
 
 use stormglass_verdict::excuse::ExcuseTable;
 
@@ -9,6 +10,7 @@ use crate::checkers::checkpoints::data_loss;
 use crate::checkers::connectors::{kafka, lookups, old_transactions};
 use crate::checkers::control_plane::permanent_failure;
 
+pub mod comparison;
 pub(crate) mod damage;
 pub mod general;
 pub mod stalls;
@@ -30,6 +32,13 @@ pub static EXCUSES: ExcuseTable = &[
     &stalls::NO_HEALTHY_CORE,
     &stalls::INPUT_DESTROYED,
     &stalls::CODE_FAILS,
+    &comparison::IGNORED,
+    &comparison::BATCH_ABSORBED,
+    &comparison::REPEATS_UNKNOWN,
+    &comparison::RECORDS_PENDING,
+    &comparison::DEAD_LETTERS,
+    &comparison::ORDER_OR_TIME,
+    &comparison::DIFFERS_WITHOUT_FAULTS,
     &general::NOT_REPEATABLE,
     &general::NOT_SIMULATED,
     &general::FAILS_WITHOUT_FAULTS,
@@ -37,4 +46,5 @@ pub static EXCUSES: ExcuseTable = &[
     &general::RUN_INCOMPLETE,
     &general::FOLLOWS_FAILURE,
     &general::CODE_NOT_DETERMINISTIC,
+    &comparison::FOLLOWS_TOPOLOGY_BUG,
 ];

@@ -1,8 +1,6 @@
 //! The short report of a run: the verdict, its remedy, all warnings, the faults, a few rows, and
 //! the command that repeats the run.
 
-use std::collections::BTreeMap;
-
 use stormglass_format::scenario::{
     Operation, PaceSource, RecordedPace, ScenarioScript, TableOrigin,
 };
@@ -12,13 +10,13 @@ use stormglass_scenarios::outcome::{Quantiles, RecoveryFacts, Verdict};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::duration_text;
 use stormglass_verdict::checks::CheckKind;
-use stormglass_verdict::excuse::Effect;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use super::checkpoints;
 use super::report::Report;
 use super::script_notes::{self, NoteKind, distinct};
 use crate::report::{Page, PagePart, Urgency};
+use crate::text::permitted_violations;
 use crate::text::words::{self, count, join_with_and, plural, plural_or_no, unless_empty};
 use crate::text::{recovery, rows, script};
 
@@ -60,7 +58,7 @@ impl Report<'_> {
         };
         facts.each("rescale", self.requested_rescales());
         facts.each("checked", self.expected_rows());
-        facts.each("excused", self.permitted_violations());
+        facts.each("excused", permitted_violations(&self.outcome.findings));
         page.add(facts);
         page.extend(self.statement_outputs());
         if self.has_run() && self.outcome.violations().is_empty() {
@@ -151,18 +149,6 @@ impl Report<'_> {
             .extend(left_out.map(|input| (NoteKind::LeftOut, self.scenario.describe_input(input))));
         notes.extend(errors.map(|error| (NoteKind::Error, self.describe_error(error))));
         notes
-    }
-
-    /// Counts the violations of each excuse that lets a run pass. The verdict states the others.
-    fn permitted_violations(&self) -> Option<String> {
-        let mut counts = BTreeMap::<_, u64>::new();
-        for excused in &self.outcome.findings.excused {
-            if let Effect::Permitted(_) = excused.excuse.effect {
-                *counts.entry(excused.excuse.name).or_default() += excused.times;
-            }
-        }
-        let entries = counts.iter().map(|(name, n)| format!("{name} ({})", words::how_often(*n)));
-        (!counts.is_empty()).then(|| Vec::from_iter(entries).join(", "))
     }
 
     fn requested_rescales(&self) -> Vec<String> {

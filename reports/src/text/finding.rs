@@ -86,6 +86,7 @@ impl Names<'_> {
                     calls.join("; ")
                 )
             }
+            Finding::Application { place, what } => format!("{} at {place}", what.name),
             Finding::Harm { warning } => self.serious_warning(warning),
             Finding::Unfinished { what } => self.unfinished_run(what),
             Finding::Submitted { of: submitted, finding } => {
@@ -107,6 +108,13 @@ impl Names<'_> {
                      this is a bug in Stormglass"
                 )
             }
+            Finding::RowAnomalies { sink, counts, cause, .. } => {
+                let cause = cause.as_ref().map_or(String::new(), |cause| format!("; {cause}"));
+                let example = self.difference(finding).example();
+                let example =
+                    example.map_or(String::new(), |rows| format!(". For example: {rows}"));
+                format!("{sink} differs from the run without faults: {counts}{cause}{example}")
+            }
             Finding::RowsDiffer { sink, file, difference } => {
                 let numbers = rows::summarise_difference(difference);
                 format!("the table of {sink} differs from `{file}`: {numbers}")
@@ -126,10 +134,7 @@ impl Names<'_> {
                 // Put the formatted rows first, because the first fact of a name fills its
                 // placeholder.
                 if let Some(rows) = self.difference(other).example() {
-                    facts.splice(
-                        0..0,
-                        ["example", "missing"].map(|name| (name, Fact::Text(rows.clone()))),
-                    );
+                    facts.insert(0, ("example", Fact::Text(rows)));
                 }
                 let is_unclear = other.element().is_none() && self.may_name_timer_result(&facts);
                 self.fill(template, &facts, None) + if is_unclear { POSITION_NOTE } else { "" }

@@ -90,6 +90,9 @@ impl Names<'_> {
         if let Why::CodeFails { failure } = why {
             return self.code_failure(failure);
         }
+        if let Why::Application { .. } = why {
+            return "the application was not checked; its own report says why".into();
+        }
         if let Why::Gap { warning } = why {
             return self.serious_warning(warning);
         }

@@ -1,28 +1,49 @@
 //! Verdicts as JSON: typed fields, named as in the exports, along with the readable messages.
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use stormglass_format::scenario::Scenario;
 use stormglass_runner::difference::with_copies;
-use stormglass_scenarios::outcome::{RunOutcome, Why};
+use stormglass_scenarios::outcome::{InconclusiveReason, RunFindings, RunOutcome, Why};
 use stormglass_verdict::checks::{CheckFacts, Warning};
 use stormglass_verdict::excuse::Excused;
-use stormglass_verdict::finding::{Finding, Violation, Witness};
+use stormglass_verdict::finding::{Finding, Violation};
 
-use crate::text::facts;
+use crate::text::Wording;
 use crate::text::words::Names;
+
+/// JSON form of the decided findings of a run, for every kind of job.
+#[derive(Debug, Serialize)]
+pub(crate) struct FindingsJson {
+    /// Verdict, with the violations or the reason why the run is inconclusive.
+    verdict: Value,
+    /// The violations that do not fail the run, each with its excuse.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    excused: Vec<Value>,
+}
+
+impl FindingsJson {
+    pub(crate) fn new(findings: &RunFindings, wording: &dyn Wording) -> FindingsJson {
+        let mut verdict = json!({ "verdict": findings.verdict() });
+        if !findings.violations.is_empty() {
+            let violations = findings.violations.iter().map(|found| violation(found, wording));
+            verdict["violations"] = violations.collect();
+        } else if let Some(reason) = findings.inconclusive_reasons.first() {
+            add_reason(&mut verdict, reason, wording);
+        }
+        let excused = findings.excused.iter().map(|found| excused(found, wording)).collect();
+        FindingsJson { verdict, excused }
+    }
+}
 
 /// JSON form of a run's outcome and verdict.
 #[derive(Debug, Serialize)]
 pub struct OutcomeJson<'a> {
-    /// Verdict, with the violations or the reason why the run is inconclusive.
-    verdict: Value,
+    #[serde(flatten)]
+    findings: FindingsJson,
     /// Checks that ran, and skipped checks with their reasons.
     checks: Vec<Value>,
     warnings: Vec<Value>,
-    /// The violations that do not fail the run, each with its excuse.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    excused: Vec<Value>,
     /// Tables, settings, stubs and other notes on the script, if the scenario has one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     script: Vec<Value>,
@@ -40,10 +61,9 @@ impl<'a> OutcomeJson<'a> {
         let bottleneck = bottleneck
             .map(|facts| json!({ "component": facts.component, "busy_ppm": facts.busiest }));
         OutcomeJson {
-            verdict: verdict(outcome, names),
+            findings: FindingsJson::new(&outcome.findings, names),
             checks: outcome.checks.iter().map(|result| check(result, names)).collect(),
             warnings: outcome.warnings.iter().map(|found| warning(found, names)).collect(),
-            excused: outcome.findings.excused.iter().map(|found| excused(found, names)).collect(),
             script: Vec::new(),
             bottleneck,
             outcome,
@@ -75,51 +95,48 @@ fn warning(warning: &Warning, names: &Names<'_>) -> Value {
     json!({ "warning": warning.name(), "sentence": names.warning(warning) })
 }
 
-fn excused(excused: &Excused, names: &Names<'_>) -> Value {
+fn excused(excused: &Excused, wording: &dyn Wording) -> Value {
     json!({
         "excuse": excused.excuse.name,
         "effect": excused.excuse.effect.name(),
         "times": excused.times,
-        "violation": violation(&excused.violation, names),
+        "violation": violation(&excused.violation, wording),
     })
 }
 
-fn verdict(outcome: &RunOutcome, names: &Names<'_>) -> Value {
-    let mut value = json!({ "verdict": outcome.verdict });
-    if outcome.verdict.is_failure() {
-        value["violations"] =
-            outcome.violations().iter().map(|found| violation(found, names)).collect();
-    }
-    let Some(reason) = outcome.inconclusive_reason() else { return value };
-    value["cause"] = json!(reason.cause);
-    value["reason"] = json!(reason.why.name());
-    value["why"] = json!(names.inconclusive_reason(reason));
-    value["proofs"] = json!(reason.proofs);
+fn add_reason(verdict: &mut Value, reason: &InconclusiveReason, wording: &dyn Wording) {
+    let summary = wording.reason(reason);
+    verdict["cause"] = json!(summary.cause);
+    verdict["reason"] = json!(summary.reason);
+    verdict["why"] = json!(summary.why);
+    verdict["proofs"] = json!(reason.proofs);
     if let (Why::JobFailed { failures, strategy, last }, None) = (&reason.why, &reason.job) {
-        value["restart_strategy"] = json!(strategy);
-        value["failures"] = json!(failures);
-        value["last_failure"] = witness_json(last, names);
+        verdict["restart_strategy"] = json!(strategy);
+        verdict["failures"] = json!(failures);
+        verdict["last_failure"] = wording.witness(last);
     }
-    value
 }
 
 /// Converts a violation to JSON: its invariant, subject, message, time and evidence.
-pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
-    let events: Vec<Value> =
-        violation.events.iter().map(|witness| witness_json(witness, names)).collect();
+pub fn violation(violation: &Violation, wording: &dyn Wording) -> Value {
+    let events = Vec::from_iter(violation.events.iter().map(|witness| wording.witness(witness)));
     let finding = match &violation.finding {
         Finding::Raft { what, .. } => what.name(),
         Finding::Cluster { what, .. } => what.name(),
+        Finding::Application { what, .. } => what.name,
         finding => finding.name(),
     };
     let mut value = json!({
         "invariant": violation.invariant(),
         "subject": violation.subject.to_string(),
         "finding": finding,
-        "sentence": names.finding(&violation.finding),
+        "sentence": wording.sentence(&violation.finding),
         "at_ns": violation.at.nanos(),
         "events": events,
     });
+    if let Some((_, counts)) = violation.finding.wrong_rows() {
+        value["rows"] = json!(counts);
+    }
     if let Finding::RowsDiffer { difference, .. } = &violation.finding {
         let rows = |list: &[String]| -> Value {
             let row = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
@@ -132,15 +149,4 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
         value["repeated"] = rows(&difference.repeated);
     }
     value
-}
-
-fn witness_json(witness: &Witness, names: &Names<'_>) -> Value {
-    let mut object = Map::new();
-    object.insert("at_ns".to_string(), witness.at.nanos().into());
-    object.insert("node".to_string(), names.node(witness.node).into());
-    object.insert("what".to_string(), facts::name(&witness.observation).into());
-    for (name, value) in facts::facts(&witness.observation, names) {
-        object.insert(name.to_string(), value);
-    }
-    Value::Object(object)
 }

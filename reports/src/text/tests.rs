@@ -11,6 +11,7 @@ use stormglass_cluster::observation::{
 use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
+use stormglass_runner::difference::AnomalyCounts;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{
     CodeFailure, OutsideFault, Overload, Shortfall, TopicFacts, Why,
@@ -23,10 +24,11 @@ use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::checks::{Skipped, Warning};
+use stormglass_verdict::evidence::AnyValue;
 use stormglass_verdict::finding::{
-    ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant, LogEntry,
-    MissingStep, OpenWork, OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite,
-    StateRow, StreamElement, TupleId, UserText, Witness, WrongRows,
+    ApplicationBug, ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant,
+    LogEntry, MissingStep, OpenWork, OrderViolation, OutputRow, RaftFinding as R, RegisterCall,
+    SinkWrite, StateRow, StreamElement, TupleId, UserText, Witness, WrongRows,
 };
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
@@ -394,9 +396,7 @@ fn every_finding_has_its_sentence() {
         },
         F::RowAnomalies {
             sink: Name("count-out".into()),
-            lost: 2,
-            changed: 1,
-            repeated: 0,
+            counts: AnomalyCounts { expected: 9, missing: 2, changed: 1, repeated: 0 },
             missing: Some(UserText("{}".into())),
             extra: None,
             cause: Some(UserText("`count` forgets".into())),
@@ -450,6 +450,15 @@ fn every_finding_has_its_sentence() {
         },
         R::EarlyChange { index: Index(7), term: Term(2) }.for_replica(leader),
         C::RestartedInVain { generation }.for_process(leader),
+        F::Application {
+            place: Name("out".into()),
+            what: ApplicationBug {
+                invariant: Invariant::SameRows,
+                name: "commit-before-effect",
+                rows: None,
+                details: AnyValue::new(()),
+            },
+        },
         F::Submitted { of: submitted.into(), finding: Box::new(F::SinkFailed { task: publish }) },
     ];
     assert_all(F::NAMES, all.iter().map(F::name));
@@ -703,6 +712,7 @@ fn every_reason_has_its_sentence() {
         Why::JobManagerLost,
         Why::NoSavepoint { error: None },
         Why::Gap { warning: Box::new(Warning::RetriesEnded { operator: Name("enrich".into()) }) },
+        Why::Application { details: AnyValue::new(()) },
         Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
     ];
     assert_all(Why::NAMES, all.iter().map(Why::name));

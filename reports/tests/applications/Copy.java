@@ -27,6 +27,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
  *   <li>`pool`: workers write the rows. `auto-commit`: it does not wait for them.
  *   <li>`slow`: a record takes 250 ms, and a poll is due after 3 s. `small-polls` fixes that.
  *   <li>`cold`: only the first large batch takes too long.
+ *   <li>`large`: the row of each partition's first record is too large. `unawaited`: it ignores the
+ *       results of `send`.
  * </ul>
  */
 public class Copy {
@@ -75,6 +77,8 @@ public class Copy {
             for (var record : records) {
                 if (ways.contains("pool")) {
                     work.add(pool.submit(() -> producer.send(row(record, 500)).get()));
+                } else if (ways.contains("large") && record.offset() == 0) {
+                    work.add(producer.send(new ProducerRecord<>("out", "x".repeat(2 << 20))));
                 } else {
                     work.add(producer.send(row(record, ways.contains("slow") ? 250 : 0)));
                 }
@@ -84,6 +88,10 @@ public class Copy {
             }
             if (ways.contains("auto-commit")) {
                 continue;
+            }
+            if (ways.contains("unawaited")) {
+                producer.flush();
+                work.clear();
             }
             for (Future<?> one : work) {
                 one.get();

@@ -6,7 +6,7 @@ use stormglass_format::scenario::Operation;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::decision::{Reported, RunFindings};
+use stormglass_verdict::decision::RunFindings;
 use stormglass_verdict::excuse::{Effect, Excuse};
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use stormglass_verdict::inconclusive::{Cause, InconclusiveReason, OutsideFault, Why};

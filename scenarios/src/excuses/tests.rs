@@ -5,13 +5,16 @@ use std::sync::Arc;
 use stormglass_api::ids::{CheckpointId, ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::Role;
+use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::decision::RunFindings;
+use stormglass_verdict::evidence::AnyValue;
 use stormglass_verdict::finding::{
-    ClusterFinding, Finding, FindingTopology, Invariant, Subject, UserText, Violation,
+    ApplicationBug, ClusterFinding, Finding, FindingTopology, Invariant, Subject, UserText,
+    Violation,
 };
 use stormglass_verdict::inconclusive::{Cause, CodeFailure, InconclusiveReason, Why};
 use stormglass_verdict::layout::ClusterLayout;
@@ -20,6 +23,10 @@ use stormglass_verdict::pending::{CrashLoop, Pending, UnfinishedRun};
 use stormglass_verdict::report::Findings;
 
 use super::EXCUSES;
+use super::comparison::{
+    DeadLetters, ExactState, Ignored, PendingRecords, SameWithoutRestores, UnknownRepeats,
+    UnstableSink,
+};
 use super::damage::DamagedService;
 use super::general::{Allowed, NotSimulated, OutsideModel};
 use super::stalls::{PermanentError, RecordsGone, StateDestroyed};
@@ -84,6 +91,18 @@ fn harm(warning: Warning) -> Violation {
     violation(Finding::Harm { warning: Box::new(warning) })
 }
 
+fn wrong_rows(sink: &str, missing: u64, changed: u64) -> Violation {
+    let counts = AnomalyCounts { expected: 10, missing, changed, repeated: 0 };
+    let sink = name(sink);
+    violation(Finding::RowAnomalies { sink, counts, missing: None, extra: None, cause: None })
+}
+
+fn topology_bug(invariant: Invariant, component: &str) -> Violation {
+    let what = ApplicationBug { invariant, name: "bug", rows: None, details: AnyValue::new(()) };
+    let finding = Finding::Application { place: name(component), what };
+    Violation { subject: Subject::Component(name(component)), ..violation(finding) }
+}
+
 fn destroyed_copy() -> DestroyedCopy {
     let how = DataLossKind::Rotted;
     DestroyedCopy { node: DAMAGED, who: name("db"), file: name("log"), how, at: CAUSE, fault: None }
@@ -127,6 +146,7 @@ fn example(excuse: &str) -> Example {
     let partition = Partition(0);
     let table = ComponentId(0);
     let error = || UserText("an error".into());
+    let reason = InconclusiveReason::undecided(Why::RowsNotComparable { why: error() });
     match excuse {
         "allowed" => Example {
             cause: with_fact(Allowed(vec!["transactions-left:ledger".into()])),
@@ -185,6 +205,58 @@ fn example(excuse: &str) -> Example {
             let failure = CodeFailure::new(table, error());
             of_stall(with_fact(PermanentError(InconclusiveReason::job_failed(failure.into()))))
         }
+        "ignored" => Example {
+            cause: with_fact(Ignored(name("count"))),
+            explained: topology_bug(Invariant::NoLoss, "count"),
+            bugs: vec![topology_bug(Invariant::NoLoss, "split"), wrong_rows("count", 1, 0)],
+        },
+        "batch-absorbed" => Example {
+            cause: with_fact(ExactState(name("max"))),
+            explained: topology_bug(Invariant::NoDuplicate, "max"),
+            bugs: vec![
+                topology_bug(Invariant::NoDuplicate, "sum"),
+                topology_bug(Invariant::NoLoss, "max"),
+            ],
+        },
+        "repeats-unknown" => Example {
+            cause: with_fact(UnknownRepeats { sink: name("out"), reason }),
+            explained: wrong_rows("out", 0, 1),
+            bugs: vec![wrong_rows("out", 1, 0), wrong_rows("other", 0, 1)],
+        },
+        "records-pending" => Example {
+            cause: with_fact(PendingRecords(reason)),
+            explained: wrong_rows("out", 1, 0),
+            bugs: vec![wrong_rows("out", 1, 1), topology_bug(Invariant::NoLoss, "split")],
+        },
+        "dead-letters" => Example {
+            cause: with_fact(DeadLetters { sink: name("out"), rows: 1 }),
+            explained: wrong_rows("out", 1, 0),
+            bugs: vec![wrong_rows("out", 2, 0), wrong_rows("out", 1, 1), wrong_rows("other", 1, 0)],
+        },
+        "order-or-time" => {
+            let diverged = Finding::OperatorDiverged {
+                operator: UserText("out".into()),
+                cause: error(),
+                effect: error(),
+                steps: error(),
+                example: Default::default(),
+            };
+            Example {
+                cause: with_fact(SameWithoutRestores(name("out"))),
+                explained: wrong_rows("out", 1, 1),
+                bugs: vec![wrong_rows("other", 1, 1), violation(diverged)],
+            }
+        }
+        "differs-without-faults" => Example {
+            cause: with_fact(UnstableSink { sink: name("out"), loses_rows: false, reason }),
+            explained: wrong_rows("out", 1, 1),
+            bugs: vec![wrong_rows("out", 1, 0), wrong_rows("other", 1, 1)],
+        },
+        "follows-topology-bug" => Example {
+            cause: with_violation(topology_bug(Invariant::NoLoss, "split")),
+            explained: wrong_rows("out", 1, 0),
+            bugs: vec![topology_bug(Invariant::NoLoss, "count")],
+        },
         "not-repeatable" => {
             let why = Why::NotRepeatable { component: table, why: error() };
             Example {

@@ -20,6 +20,13 @@ impl RunOutcome {
         self.findings = findings;
     }
 
+    /// Adds a violation, or counts it under the excuse that already applies.
+    pub fn report(&mut self, violation: Violation) {
+        if !self.findings.excuse_early(&violation, EXCUSES) {
+            self.findings.violations.push(violation);
+        }
+    }
+
     /// Returns the verdict and its reason in a few words.
     pub fn summary(&self) -> String {
         let label = self.verdict.name();

@@ -2,9 +2,8 @@
 //!
 //! Checks only add findings. A violation that an excuse takes moves to another list.
 
-use std::fmt::Debug;
+use std::collections::BTreeSet;
 
-use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::sorted::ColdSort;
 
@@ -14,46 +13,23 @@ use crate::excuse::{Effect, Excuse, ExcuseTable, Excused};
 use crate::finding::{Finding, FindingTopology, Invariant, Violation};
 use crate::inconclusive::{Cause, InconclusiveReason, Why};
 
-/// A violation in the terms of one kind of run: of a simulated cluster, or of an application.
-pub trait Reported: Clone + Debug + PartialEq + 'static {
-    /// A reason why such a run is inconclusive.
-    type Reason: Clone + Debug + PartialEq;
-
-    /// Returns the invariant that it violates.
-    fn invariant(&self) -> Invariant;
-
-    /// Returns what it has in common with the same failure of another run.
-    fn signature(&self) -> Signature;
-
-    /// Returns the verdict on a run with only this violation.
-    fn verdict(&self) -> Verdict {
-        if self.invariant() == Invariant::Hazard { Verdict::Hazard } else { Verdict::Failed }
-    }
-
-    /// Puts causes before their symptoms, and the main reason first.
-    fn sort(findings: &mut RunFindings<Self>);
-}
-
 /// The results of all checks that did not pass, and the evidence that can excuse them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunFindings<V: Reported = Violation> {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RunFindings {
     /// The violations without an excuse. After [`decide`], causes come before their symptoms.
-    pub violations: Vec<V>,
+    pub violations: Vec<Violation>,
     /// The violations with an excuse.
-    pub excused: Vec<Excused<V>>,
+    pub excused: Vec<Excused>,
     /// Reasons why the run is inconclusive, even if it has no violation. After [`decide`], the
     /// first is the main one.
-    pub inconclusive_reasons: Vec<V::Reason>,
+    pub inconclusive_reasons: Vec<InconclusiveReason>,
     /// The facts that excuses read.
     pub evidence: Evidence,
 }
 
 /// Applies the excuses, and returns the verdict with the findings in their final order. Deciding
 /// again changes nothing, unless findings or evidence were added.
-pub fn decide<V: Reported>(
-    mut findings: RunFindings<V>,
-    excuses: ExcuseTable<V>,
-) -> (Verdict, RunFindings<V>) {
+pub fn decide(mut findings: RunFindings, excuses: ExcuseTable) -> (Verdict, RunFindings) {
     let (symptoms, causes): (Vec<_>, Vec<_>) =
         excuses.iter().copied().partition(|excuse| excuse.effect.is_symptom());
     // Only a violation without an excuse can have symptoms.
@@ -67,35 +43,50 @@ pub fn decide<V: Reported>(
             }
         }
     }
-    V::sort(&mut findings);
-    let failures = findings.violations.iter().map(V::verdict);
-    let reasons = findings.inconclusive_reasons.iter().map(|_| Verdict::Inconclusive);
-    (Verdict::of(failures.chain(reasons)), findings)
+    findings.violations.cold_sort_by_key(Rank::of);
+    findings.inconclusive_reasons.cold_sort_by_key(|reason| match (&reason.why, reason.cause) {
+        (Why::NotRepeatable { .. } | Why::OutsideModel { .. }, _) => 0,
+        (Why::NotSimulated { .. }, _) => 1,
+        (_, Cause::Overloaded) => 2,
+        (_, Cause::Vacuous) => 4,
+        _ => 3,
+    });
+    (findings.verdict(), findings)
 }
 
-impl<V: Reported> Default for RunFindings<V> {
-    fn default() -> Self {
-        RunFindings {
-            violations: Vec::new(),
-            excused: Vec::new(),
-            inconclusive_reasons: Vec::new(),
-            evidence: Evidence::default(),
-        }
-    }
-}
-
-impl<V: Reported> RunFindings<V> {
+impl RunFindings {
     /// Whether nothing keeps the run from passing.
     pub fn is_empty(&self) -> bool {
         self.violations.is_empty() && self.inconclusive_reasons.is_empty()
     }
 
+    /// Returns the verdict that [`decide`] has given on these findings.
+    pub fn verdict(&self) -> Verdict {
+        let failures = self.violations.iter().map(Violation::verdict);
+        let reasons = self.inconclusive_reasons.iter().map(|_| Verdict::Inconclusive);
+        Verdict::of(failures.chain(reasons))
+    }
+
+    /// Returns the names of the excuses that have kept a violation from failing the run.
+    pub fn excuse_names(&self) -> BTreeSet<String> {
+        let excuses = self.excused.iter().map(|excused| excused.excuse);
+        let excuses = excuses.filter(|excuse| !excuse.effect.is_symptom());
+        excuses.map(|excuse| excuse.name.to_string()).collect()
+    }
+
+    /// Lets an excuse that already applies take a violation, so that this neither ends the run nor
+    /// keeps later checks from running. More evidence cannot undo that. Returns whether one has.
+    pub fn excuse_early(&mut self, violation: &Violation, excuses: ExcuseTable) -> bool {
+        let causes = excuses.iter().copied().filter(|excuse| !excuse.effect.is_symptom());
+        self.try_excuses(violation, causes)
+    }
+
     /// Records a violation as excused by the first of `excuses` that applies. Returns false if none
     /// does.
-    pub(crate) fn try_excuses(
+    fn try_excuses(
         &mut self,
-        violation: &V,
-        excuses: impl Iterator<Item = &'static Excuse<V>>,
+        violation: &Violation,
+        excuses: impl Iterator<Item = &'static Excuse>,
     ) -> bool {
         for excuse in excuses.filter(|excuse| excuse.covers.contains(&violation.invariant())) {
             let applies = match excuse.effect {
@@ -116,7 +107,7 @@ impl<V: Reported> RunFindings<V> {
         false
     }
 
-    fn count(&mut self, excuse: &'static Excuse<V>, violation: &V) {
+    fn count(&mut self, excuse: &'static Excuse, violation: &Violation) {
         let signature = violation.signature();
         let mut alike = self.excused.iter_mut().filter(|known| known.excuse == excuse);
         match alike.find(|known| known.violation.signature() == signature) {
@@ -124,9 +115,7 @@ impl<V: Reported> RunFindings<V> {
             None => self.excused.push(Excused { excuse, violation: violation.clone(), times: 1 }),
         }
     }
-}
 
-impl RunFindings {
     /// Adds a reason for an inconclusive verdict, without proofs of lost data.
     pub fn mark_inconclusive(&mut self, cause: Cause, why: Why) {
         self.inconclusive_reasons.push(InconclusiveReason::new(cause, why));
@@ -182,31 +171,6 @@ impl RunFindings {
         let new_violations = Vec::from_iter(violations.into_iter().filter(is_new));
         self.violations.splice(0..0, new_violations);
         self.inconclusive_reasons.splice(0..0, reasons);
-    }
-}
-
-impl Reported for Violation {
-    type Reason = InconclusiveReason;
-
-    fn invariant(&self) -> Invariant {
-        Violation::invariant(self)
-    }
-
-    fn signature(&self) -> Signature {
-        Violation::signature(self)
-    }
-
-    fn sort(findings: &mut RunFindings) {
-        findings.violations.cold_sort_by_key(Rank::of);
-        findings.inconclusive_reasons.cold_sort_by_key(|reason| {
-            match (&reason.why, reason.cause) {
-                (Why::NotRepeatable { .. } | Why::OutsideModel { .. }, _) => 0,
-                (Why::NotSimulated { .. }, _) => 1,
-                (_, Cause::Overloaded) => 2,
-                (_, Cause::Vacuous) => 4,
-                _ => 3,
-            }
-        });
     }
 }
 

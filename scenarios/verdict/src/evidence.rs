@@ -8,30 +8,59 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 /// The facts of one run. They are only ever added.
-#[derive(Clone, Debug, Default)]
-pub struct Evidence(Vec<Arc<dyn AnyFact>>);
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Evidence(Vec<AnyValue>);
 
-trait AnyFact: Any + Debug + Send + Sync {
+/// A value whose type belongs to another crate.
+#[derive(Clone, Debug)]
+pub struct AnyValue(Arc<dyn Comparable>);
+
+trait Comparable: Any + Debug + Send + Sync {
     fn equals(&self, other: &dyn Any) -> bool;
 }
 
-impl<T: Any + Debug + Eq + Send + Sync> AnyFact for T {
+impl<T: Any + Debug + PartialEq + Send + Sync> Comparable for T {
     fn equals(&self, other: &dyn Any) -> bool {
         other.downcast_ref() == Some(self)
     }
 }
 
+impl AnyValue {
+    /// Wraps a value.
+    pub fn new<T: Any + Debug + PartialEq + Send + Sync>(value: T) -> AnyValue {
+        AnyValue(Arc::new(value))
+    }
+
+    /// Returns the value, if it has this type.
+    pub fn get<T: Any>(&self) -> Option<&T> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+}
+
+impl PartialEq for AnyValue {
+    fn eq(&self, other: &AnyValue) -> bool {
+        (*self.0).equals(&*other.0)
+    }
+}
+
+impl Eq for AnyValue {}
+
 impl Evidence {
     /// Adds a fact, unless it is known.
     pub fn add<T: Any + Debug + Eq + Send + Sync>(&mut self, fact: T) {
-        if self.all::<T>().all(|known| *known != fact) {
-            self.0.push(Arc::new(fact));
+        if !self.contains(&fact) {
+            self.0.push(AnyValue::new(fact));
         }
+    }
+
+    /// Whether this fact is known.
+    pub fn contains<T: Any + Eq>(&self, fact: &T) -> bool {
+        self.all::<T>().any(|known| known == fact)
     }
 
     /// Returns the facts of a type, in the order in which they were added.
     pub fn all<T: Any>(&self) -> impl Iterator<Item = &T> {
-        self.0.iter().filter_map(|fact| (&**fact as &dyn Any).downcast_ref())
+        self.0.iter().filter_map(AnyValue::get)
     }
 
     /// Returns the first fact of a type.
@@ -44,12 +73,3 @@ impl Evidence {
         self.first::<T>().is_some()
     }
 }
-
-impl PartialEq for Evidence {
-    fn eq(&self, other: &Evidence) -> bool {
-        let mut pairs = self.0.iter().zip(&other.0);
-        self.0.len() == other.0.len() && pairs.all(|(own, other)| (**own).equals(&**other))
-    }
-}
-
-impl Eq for Evidence {}

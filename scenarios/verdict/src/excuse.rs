@@ -8,14 +8,15 @@ use std::fmt;
 
 use stormglass_runner::verdict::Verdict;
 
-use crate::decision::{Reported, RunFindings, decide};
+use crate::decision::{RunFindings, decide};
 use crate::finding::{Invariant, Violation};
+use crate::inconclusive::InconclusiveReason;
 
 /// All excuses of a run. The first that applies to a violation takes it.
-pub type ExcuseTable<V = Violation> = &'static [&'static Excuse<V>];
+pub type ExcuseTable = &'static [&'static Excuse];
 
 /// A reason why a violation does not fail a run.
-pub struct Excuse<V: Reported = Violation> {
+pub struct Excuse {
     /// The name in reports, campaigns and the reference.
     pub name: &'static str,
     /// The invariants to whose violations it can apply.
@@ -23,44 +24,44 @@ pub struct Excuse<V: Reported = Violation> {
     /// The rule of the real system that justifies it, and its limits.
     pub rule: &'static str,
     /// What becomes of the run, and the test of whether the cause can reach the violation.
-    pub effect: Effect<V>,
+    pub effect: Effect,
 }
 
 /// The effect of an excuse on the verdict. A test that holds must still hold with more evidence.
 #[derive(Debug)]
-pub enum Effect<V: Reported = Violation> {
+pub enum Effect {
     /// The run can pass.
-    Permitted(fn(&V, &RunFindings<V>) -> bool),
+    Permitted(fn(&Violation, &RunFindings) -> bool),
     /// The run is inconclusive, for the reason that the test returns.
-    Inconclusive(fn(&V, &RunFindings<V>) -> Option<V::Reason>),
+    Inconclusive(fn(&Violation, &RunFindings) -> Option<InconclusiveReason>),
     /// Another violation causes this one, and fails the run.
-    Symptom(fn(&V, &RunFindings<V>) -> bool),
+    Symptom(fn(&Violation, &RunFindings) -> bool),
 }
 
 /// The violations with one signature that one excuse has taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Excused<V: Reported = Violation> {
+pub struct Excused {
     /// The excuse that applies to them.
-    pub excuse: &'static Excuse<V>,
+    pub excuse: &'static Excuse,
     /// The first of them.
-    pub violation: V,
+    pub violation: Violation,
     /// Their number.
     pub times: u64,
 }
 
-impl<V: Reported> Excuse<V> {
+impl Excuse {
     /// Asserts that it takes the violation `explained` only with its `cause`, and none of `bugs`.
     ///
     /// # Panics
     /// If it does not, or if there is no bug to try.
     pub fn assert_bounds(
         &'static self,
-        table: ExcuseTable<V>,
-        cause: &RunFindings<V>,
-        explained: &V,
-        bugs: &[V],
+        table: ExcuseTable,
+        cause: &RunFindings,
+        explained: &Violation,
+        bugs: &[Violation],
     ) {
-        let decide_with = |cause: &RunFindings<V>, violation: &V| {
+        let decide_with = |cause: &RunFindings, violation: &Violation| {
             let mut findings = cause.clone();
             findings.violations.push(violation.clone());
             decide(findings, table)
@@ -82,7 +83,7 @@ impl<V: Reported> Excuse<V> {
     }
 }
 
-impl<V: Reported> Effect<V> {
+impl Effect {
     /// Returns the name in reports and in the reference.
     pub const fn name(&self) -> &'static str {
         match self {
@@ -98,15 +99,15 @@ impl<V: Reported> Effect<V> {
     }
 }
 
-impl<V: Reported> PartialEq for Excuse<V> {
+impl PartialEq for Excuse {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name
     }
 }
 
-impl<V: Reported> Eq for Excuse<V> {}
+impl Eq for Excuse {}
 
-impl<V: Reported> fmt::Debug for Excuse<V> {
+impl fmt::Debug for Excuse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
     }

@@ -18,7 +18,8 @@ use stormglass_cluster::observation::fact::Fact;
 use stormglass_cluster::observation::{Observation, OperationId, Resource};
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
-use stormglass_runner::difference::RowDifference;
+use stormglass_runner::difference::{AnomalyCounts, RowDifference};
+use stormglass_runner::verdict::Verdict;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -26,12 +27,14 @@ use super::pending::UnfinishedRun;
 use crate::checks::Warning;
 use crate::layout::ClusterLayout;
 
+mod application;
 mod cluster;
 mod facts;
 mod invariant;
 mod raft;
 mod signature;
 
+pub use application::ApplicationBug;
 pub use cluster::ClusterFinding;
 pub use facts::{
     ElementKind, LogEntry, MissingStep, OpenWork, OrderViolation, OutputRow, RegisterCall,
@@ -44,6 +47,11 @@ impl Violation {
     /// Returns the invariant that is violated.
     pub const fn invariant(&self) -> Invariant {
         self.finding.invariant()
+    }
+
+    /// Returns the verdict on a run with only this violation.
+    pub fn verdict(&self) -> Verdict {
+        if self.invariant() == Invariant::Hazard { Verdict::Hazard } else { Verdict::Failed }
     }
 }
 
@@ -718,10 +726,8 @@ findings! {
 
     [SameRows]
     /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.
-    RowAnomalies { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
-        extra: Option<UserText>, cause: Option<UserText> }:
-        "{sink} differs from the run without faults: {lost:row} lost, {changed} changed, \
-         {repeated} repeated{cause:; *|}{missing:. For example: *|}",
+    RowAnomalies { sink: Name, counts: AnomalyCounts, missing: Option<UserText>,
+        extra: Option<UserText>, cause: Option<UserText> },
     /// A subprocess exited or violated the multilang protocol, but only in the run with faults.
     SubprocessFailed { component: ComponentId, error: UserText, output: UserText }:
         "{component} fails only with faults: {error}",
@@ -768,6 +774,10 @@ findings! {
     Cluster { process: NodeId, what: ClusterFinding },
 
     [_]
+    /// A Kafka application or a Storm jar has a bug. `place` is its sink or component, or empty.
+    Application { place: Name, what: ApplicationBug },
+
+    [_]
     /// A topology that was submitted to the cluster violated an invariant.
     Submitted { of: Box<FindingTopology>, finding: Box<Finding> },
 }
@@ -805,6 +815,15 @@ impl ClusterFinding {
 }
 
 impl Finding {
+    /// Returns a sink and its wrong rows, if the finding compares it with a run without faults.
+    pub fn wrong_rows(&self) -> Option<(&Name, AnomalyCounts)> {
+        match self {
+            Finding::RowAnomalies { sink, counts, .. } => Some((sink, *counts)),
+            Finding::Application { place, what } => Some((place, what.rows?)),
+            _ => None,
+        }
+    }
+
     /// Returns the stream element that the finding is about, if the oracle has determined its kind.
     pub fn element(&self) -> Option<StreamElement> {
         match *self {

@@ -5,6 +5,7 @@ use stormglass_format::budget::{LossProof, Name};
 use stormglass_sim::units::Names;
 
 use crate::checks::Warning;
+use crate::evidence::AnyValue;
 use crate::finding::{Finding, FindingTopology, UserText, Witness, named};
 use crate::overload::Overload;
 use crate::pending::UnfinishedRun;
@@ -103,6 +104,8 @@ named! {
         "the job was not upgraded, because {error|it did not stop with a readable savepoint}",
     /// A warning of the class `gap`: the run has not checked what its verdict would claim.
     Gap { warning: Box<Warning> },
+    /// An application has not finished, or its rows cannot be compared. Reports name the reason.
+    Application { details: AnyValue },
     /// A setting, option, hint or function affects the result, but is not simulated.
     NotSimulated { reason: Name }:
         "{reason}",

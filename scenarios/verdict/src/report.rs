@@ -46,14 +46,10 @@ impl Findings {
         self.now = witness.at;
         CheckedEvent { witness, findings: self }
     }
-    /// Records the violation, unless an earlier one of the same invariant explains it.
-    ///
-    /// An excuse that already applies takes it now, so that it neither ends the run nor stands for
-    /// a later violation. More evidence cannot undo that.
+    /// Records the violation, unless an excuse or an earlier one of its invariant explains it.
     #[cold]
     pub fn raise(&mut self, violation: Violation) {
-        let excuses = self.excuses.iter().copied().filter(|excuse| !excuse.effect.is_symptom());
-        if self.reported.try_excuses(&violation, excuses) {
+        if self.reported.excuse_early(&violation, self.excuses) {
             return;
         }
         let explains = |known: &Violation| {

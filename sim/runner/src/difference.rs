@@ -4,6 +4,7 @@
 //! negative for a row that was retracted more often than added.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,7 @@ pub struct RowDifference<Row> {
 
 /// The numbers of wrong rows in a sink, which are checked against its delivery guarantee and the
 /// allowed anomalies.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AnomalyCounts {
     /// Number of expected rows; the base for limits that are given as a percentage.
     pub expected: u64,
@@ -30,6 +31,38 @@ pub struct AnomalyCounts {
     pub changed: u64,
     /// Number of duplicates of expected rows.
     pub repeated: u64,
+}
+
+impl AnomalyCounts {
+    /// Whether no row is wrong.
+    pub const fn is_empty(&self) -> bool {
+        self.missing == 0 && !self.has_surplus()
+    }
+
+    /// Whether any row is changed or repeated.
+    pub const fn has_surplus(&self) -> bool {
+        self.changed + self.repeated > 0
+    }
+}
+
+/// Uses the words of `--allow`: "2 missing rows and 1 repeated row".
+impl fmt::Display for AnomalyCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = Vec::new();
+        let kinds = ["missing", "changed", "repeated"];
+        for (count, kind) in [self.missing, self.changed, self.repeated].into_iter().zip(kinds) {
+            match count {
+                0 => {}
+                1 => parts.push(format!("1 {kind} row")),
+                _ => parts.push(format!("{count} {kind} rows")),
+            }
+        }
+        match &parts[..] {
+            [] => f.write_str("no wrong row"),
+            [only] => f.write_str(only),
+            [others @ .., last] => write!(f, "{} and {last}", others.join(", ")),
+        }
+    }
 }
 
 /// Sums the counts of equal rows, and drops the rows whose sum is 0.
@@ -128,13 +161,17 @@ impl<Row: Clone> RowDifference<Row> {
         RowDifference { missing, repeated, unexpected }
     }
 
+    /// Returns the missing rows that no unexpected row with the same `key` replaces.
+    pub fn unreplaced<Key: Ord>(&self, key: impl Fn(&Row) -> Key) -> Vec<&Row> {
+        RowDifference::between(&self.missing, &self.unexpected, |row| key(row)).missing
+    }
+
     /// Counts the wrong rows, given the number of `expected` ones. Each unexpected row counts as
     /// changed, and cancels one missing row with the same `key`.
     pub fn counts<Key: Ord>(&self, expected: u64, key: impl Fn(&Row) -> Key) -> AnomalyCounts {
-        let by_key = RowDifference::between(&self.missing, &self.unexpected, |row| key(row));
         AnomalyCounts {
             expected,
-            missing: by_key.missing.len() as u64,
+            missing: self.unreplaced(key).len() as u64,
             changed: self.unexpected.len() as u64,
             repeated: self.repeated.len() as u64,
         }
@@ -205,6 +242,8 @@ mod tests {
         let counts = |missing| AnomalyCounts { expected: 3, missing, changed: 2, repeated: 1 };
         assert_eq!(difference.counts(3, |row| row / 10), counts(1));
         assert_eq!(difference.counts(3, |_| ()), counts(0));
+        assert_eq!(counts(1).to_string(), "1 missing row, 2 changed rows and 1 repeated row");
+        assert_eq!(counts(0).to_string(), "2 changed rows and 1 repeated row");
     }
 
     #[test]

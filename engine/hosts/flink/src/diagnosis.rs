@@ -58,9 +58,16 @@ pub enum Diagnosis {
     /// operator.
     Continues {
         sink: String,
+        counts: AnomalyCounts,
         cause: String,
         /// Whether the cause is state that has expired in an outage of this run.
         has_expired: bool,
+    },
+    /// The same, but each key also has the last row of the reference run.
+    SameLastRows {
+        sink: String,
+        counts: AnomalyCounts,
+        cause: String,
     },
     /// State expires in an outage, and that changes a sink's rows or fails the job.
     Expires {
@@ -468,8 +475,9 @@ impl SinkComparison<'_> {
         other_run: &str,
         evidence: &Evidence<'_>,
     ) -> Result<Diagnosis, HostFailure> {
-        let (difference, rows) = found.difference_from(&expected);
-        let effect = format!("Rows of {}, against {other_run}: {difference}", self.name());
+        let counts = found.anomalies(&expected);
+        let rows = found.examples(&expected);
+        let effect = format!("Rows of {}, against {other_run}: {counts}", self.name());
         let diverging = Vec::from_iter(self.upstream().filter(|at| evidence.diverges(*at)));
         // An operator that diverges without a legitimate reason, in a way that reaches this sink,
         // has a bug.
@@ -533,10 +541,7 @@ impl SinkComparison<'_> {
                  state. {effect}"
             ))
         } else if self.has_same_final_table(actual, baseline) {
-            let text = format!(
-                "only the last row of each key matches the fault-free run, because {cause}"
-            );
-            self.remark(text)
+            Diagnosis::SameLastRows { sink: self.name().into(), counts, cause }
         } else if with_watermarks.is_some_and(|outcomes| {
             outcomes[first_differing].output() == baseline[first_differing].output()
         }) {
@@ -546,7 +551,7 @@ impl SinkComparison<'_> {
                 self.graph.operator(first_differing).label
             ))
         } else {
-            Diagnosis::Continues { sink: self.name().into(), cause, has_expired }
+            Diagnosis::Continues { sink: self.name().into(), counts, cause, has_expired }
         })
     }
 
@@ -606,21 +611,26 @@ impl SinkComparison<'_> {
                 repeated,
             };
             let cause = self.cause_of_anomalies(missing > 0).into();
-            findings
-                .push(self.anomalies(counts, self.wrong_output(cause, &found, &expected_lines)));
+            let root_cause = self.wrong_output(cause, counts, [&found, &expected_lines]);
+            findings.push(self.anomalies(counts, root_cause));
         }
         findings
     }
 
     /// Reports a sink whose table or files hold `found` instead of the `expected` rows.
-    fn wrong_output(&self, cause: String, found: &Bag, expected: &Bag) -> RootCause {
+    fn wrong_output(
+        &self,
+        cause: String,
+        counts: AnomalyCounts,
+        [found, expected]: [&Bag; 2],
+    ) -> RootCause {
         let output = match self.has_table() {
             true if self.has_stub() => "Its requests",
-            true => "Rows in its table",
-            false => "Lines in its files",
+            true => "Its table",
+            false => "Its files",
         };
-        let (difference, rows) = found.difference_from(expected);
-        let effect = format!("{output}: {difference}");
+        let effect = format!("{output}: {counts}");
+        let rows = found.examples(expected);
         RootCause { rows, ..self.graph.root_cause(self.operator(), cause, effect) }
     }
 

@@ -195,6 +195,9 @@ fn parse(line: &str) -> Option<Line> {
             path: text(path)?,
             fault: fault.parse().ok(),
         },
+        ["refusals", topic, records] => {
+            InstanceEvent::IgnoredRefusals { topic: text(topic)?, records: records.parse().ok()? }
+        }
         ["setting", name] => InstanceEvent::TookSetting(text(name)?),
         _ => return None,
     };

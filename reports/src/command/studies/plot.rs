@@ -21,7 +21,6 @@ use stormglass_studies::sweep::useful_work::FormulaParameters;
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_studies::{failover, trade_off};
 use stormglass_topologies::Registry;
-use stormglass_verdict::decision::Reported;
 use stormglass_verdict::finding::{Finding, Invariant};
 
 use super::advise::numbers::require_positive;

@@ -152,10 +152,8 @@ pub(super) fn snapshot(run: &ApplicationOutcome) -> String {
 /// It selects each fault with the requests before it, the first few events of each notable kind
 /// (such as joins, errors and repeated fetches) after the input has begun, the request that
 /// wrote the first surplus row, and the steps of that row's record.
-pub(super) fn explanation(
-    CheckedRun { outcome: run, finding, .. }: &CheckedRun,
-    is_whole: bool,
-) -> Table {
+pub(super) fn explanation(checked: &CheckedRun, is_whole: bool) -> Table {
+    let run = &checked.outcome;
     if is_whole {
         return table(run, 0..run.history.len());
     }
@@ -209,7 +207,7 @@ pub(super) fn explanation(
             shown.insert(index);
         }
     }
-    for sink in finding.iter().flat_map(|finding| &finding.sink) {
+    if let Some(sink) = checked.finding().and_then(|finding| finding.sink.as_ref()) {
         shown.extend(sink.difference.surplus().filter_map(|row| row.written).min());
         if let Some((_, record)) = &sink.record {
             let times = record.fetches.iter().chain(&record.effects).chain(&record.committed);

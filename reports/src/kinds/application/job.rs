@@ -133,7 +133,7 @@ impl Job for JobAdapter {
     fn campaign_run(&self, seed: u64) -> Result<Box<dyn Run>> {
         let testbed = self.application.testbed()?.expect("the campaign has prepared the job");
         let run = testbed.run(&testbed.plan(seed, self.faults.as_deref()), &|_, _, _| {})?;
-        if run.finding.is_some() && !testbed.job.is_repeatable() {
+        if run.finding().is_some() && !testbed.job.is_repeatable() {
             self.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, run.clone());
         }
         Ok(self.application.finished(run, self.faults.is_some()))

@@ -14,16 +14,21 @@ use stormglass_applications::plan::Arrival;
 use stormglass_applications::reference::{Reference, SinkRule};
 use stormglass_applications::rows::{Parts, Row, Shape};
 use stormglass_applications::storm::trace::Trace;
+use stormglass_harness::campaign::row::InconclusiveSummary;
 use stormglass_harness::html::document::{Document, Section};
 use stormglass_harness::job::{SinkRows, keys_of};
 use stormglass_sim::time::Instant;
 use stormglass_studies::sweep::grid::Unit;
+use stormglass_verdict::finding::Finding;
+use stormglass_verdict::inconclusive::InconclusiveReason;
 
 use super::sentences::{self, named_parts, quoted};
 use super::{case, history, services, storm};
 use crate::plot::{Axis, Colour, Dash, Layer, Panel, Plot, SeriesStyle, svg};
 use crate::report::{Page, PagePart, Urgency};
+use crate::text::json::FindingsJson;
 use crate::text::words::{instant, join_with_and, plural, span};
+use crate::text::{Wording, permitted_violations};
 
 /// Maximum number of rows of each kind that a finding shows.
 const MAX_SHOWN_ROWS: usize = 3;
@@ -84,10 +89,10 @@ impl<'a> ApplicationReport<'a> {
     }
 
     /// Returns the sentence of the verdict.
-    pub(super) fn sentence(&self) -> String {
-        let CheckedRun { outcome, finding, inconclusive, allowed, .. } = self.run;
+    pub(super) fn headline(&self) -> String {
+        let outcome = &self.run.outcome;
         let suffix = if outcome.faults().next().is_none() { ", without any fault" } else { "" };
-        let sentence = match (finding, inconclusive) {
+        let sentence = match (self.run.finding(), self.run.inconclusive()) {
             (Some(finding), _) => sentences::finding(finding) + suffix,
             (_, Some(kind)) => sentences::inconclusive(kind, self.job, outcome).0,
             _ => {
@@ -100,10 +105,9 @@ impl<'a> ApplicationReport<'a> {
                 let guarantees = if guarantees.is_empty() { "the guarantee" } else { &guarantees };
                 let (effective, planned) = (outcome.faults().count(), outcome.plan.faults.len());
                 let faults = plural(planned as u64, "fault");
-                let exceptions =
-                    String::from_iter(allowed.iter().map(|(sink, rule, count)| {
-                        format!("; allowed in `{sink}`: {count} {rule}")
-                    }));
+                let exceptions = String::from_iter(self.run.allowed().map(|rows| {
+                    format!("; allowed in `{}`: {} {}", rows.place, rows.count, rows.rule)
+                }));
                 format!("{guarantees}{exceptions}; {effective} of {faults} took effect")
             }
         };
@@ -113,13 +117,14 @@ impl<'a> ApplicationReport<'a> {
     /// Returns the kind and the sentence of each warning. All are advice: harm is a finding, and a
     /// gap makes the run inconclusive.
     pub(super) fn warnings(&self) -> Vec<(String, String)> {
-        let CheckedRun { outcome, finding, inconclusive, .. } = self.run;
+        let CheckedRun { outcome, findings, .. } = self.run;
         let mut all = Vec::new();
-        if finding.is_none() && inconclusive.is_none() {
+        if findings.is_empty() {
             all.extend(self.uncompared_values().into_iter().map(|text| ("not-compared", text)));
         }
         all.extend(sentences::unsupported(outcome).into_iter().map(|text| ("not-simulated", text)));
-        if let Some(topic) = outcome.deliveries.aborted_reads.first().filter(|_| finding.is_none())
+        if let Some(topic) = outcome.deliveries.aborted_reads.first()
+            && findings.violations.is_empty()
         {
             let text = format!(
                 "a consumer of `{topic}` has read aborted records, which count as repeated ones \
@@ -165,9 +170,12 @@ impl<'a> ApplicationReport<'a> {
     }
 
     pub(super) fn page(&self) -> Page {
-        let (job, CheckedRun { outcome, finding, inconclusive, .. }) = (self.job, self.run);
+        let job = self.job;
+        let CheckedRun { outcome, findings, .. } = self.run;
+        let finding = self.run.finding();
+        let inconclusive = self.run.inconclusive();
         let verdict = self.run.verdict();
-        let mut page = Page::new(verdict, verdict.name(), self.sentence());
+        let mut page = Page::new(verdict, verdict.name(), self.headline());
         let noun = job.platform.rules().instance_noun;
         let instances = plural(outcome.plan.instances as u64, noun);
         let pace =
@@ -194,9 +202,10 @@ impl<'a> ApplicationReport<'a> {
         }
         let unfailing =
             Vec::from_iter(services::unfailing(outcome).map(|name| services::system(name)));
-        if finding.is_none() && inconclusive.is_none() && !unfailing.is_empty() {
+        if findings.is_empty() && !unfailing.is_empty() {
             page.lead.line("untested", format!("{} never failed", join_with_and(&unfailing)));
         }
+        page.lead.each("excused", permitted_violations(findings));
         self.describe_measurements(&mut page.lead);
         let digest = if job.is_repeatable() {
             format!(", digest {}", outcome.digest)
@@ -310,20 +319,20 @@ impl<'a> ApplicationReport<'a> {
     }
 
     pub(super) fn details(&self) -> Map<String, Value> {
-        let CheckedRun { outcome, finding, inconclusive, allowed, account, .. } = self.run;
-        keys_of(json!({
+        let CheckedRun { outcome, findings, record_outcomes, account, .. } = self.run;
+        let mut details = keys_of(json!(FindingsJson::new(findings, self)));
+        details.extend(keys_of(json!({
+            "record_outcomes": record_outcomes,
             "repeatable": self.job.is_repeatable(),
             "digest": outcome.digest,
             "plan": outcome.plan,
-            "finding": finding,
-            "inconclusive": inconclusive,
+            "finding": self.run.finding(),
             "partly_compared": self.run.partly_compared,
-            "excuses": self.run.excuses,
-            "allowed": allowed,
             "account": account,
             "deliveries": outcome.deliveries,
             "measurements": self.run.measurements,
-        }))
+        })));
+        details
     }
 
     pub(super) fn html(&self, page: Page) -> String {
@@ -331,7 +340,7 @@ impl<'a> ApplicationReport<'a> {
         let mut lead = page.lead.clone();
         lead.title = "Run".into();
         let mut finding = PagePart::titled("Finding");
-        if let Some(run_finding) = &self.run.finding {
+        if let Some(run_finding) = self.run.finding() {
             describe_finding(run_finding, &mut finding);
         }
         let mut sections = vec![
@@ -346,6 +355,20 @@ impl<'a> ApplicationReport<'a> {
             sections.insert(2, Section::figure(svg(&lag_chart(outcome))));
         }
         Document::new(self.job.name.clone(), page, String::new(), sections).html()
+    }
+}
+
+impl Wording for ApplicationReport<'_> {
+    fn sentence(&self, finding: &Finding) -> String {
+        let details = ApplicationFinding::of(finding);
+        details.map_or("the case file does not store this finding".into(), sentences::finding)
+    }
+
+    fn reason(&self, reason: &InconclusiveReason) -> InconclusiveSummary {
+        let kind = InconclusiveKind::of(reason).expect("the checker gives its own reasons");
+        let (why, remedy, name) = sentences::inconclusive(kind, self.job, &self.run.outcome);
+        let why = if remedy.is_empty() { why } else { format!("{why}; {remedy}") };
+        InconclusiveSummary::new(reason.cause.name(), name, why)
     }
 }
 

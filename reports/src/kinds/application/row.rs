@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
+use stormglass_applications::cause::Cause;
 use stormglass_applications::checker::{CheckedRun, InconclusiveKind};
 use stormglass_applications::outcome::{ApplicationEvent, HistoryEntry};
 use stormglass_applications::plan::EXPIRIES;
 use stormglass_harness::campaign::row::{
-    InconclusiveSummary, RunDetails, RunFailure, RunRow, add_given_faults, fault_phase,
+    RunDetails, RunFailure, RunRow, add_given_faults, fault_phase,
 };
 use stormglass_harness::report::obligation::{Level, Obligations};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::fault::FaultKind;
-use stormglass_verdict::decision::Reported;
 use stormglass_verdict::finding::Invariant;
 
 use super::report::{ApplicationReport, describe_rule};
 use super::{case, sentences, services, storm};
+use crate::text::Wording;
 
 impl ApplicationReport<'_> {
     /// Returns the obligations of the run. `has_given_faults` says that `--fault` names its faults.
@@ -53,6 +54,9 @@ impl ApplicationReport<'_> {
             all.add(&signature.invariant, Level::Supporting, "", Ok(()));
             all.mark_violated(&match (&finding.sink, finding.invariant()) {
                 (Some(sink), _) => format!("sink:{}", sink.name),
+                (None, _) if let Cause::IgnoredRefusals { topic, .. } = &finding.cause => {
+                    format!("sink:{topic}")
+                }
                 (None, Invariant::Progress) => "progress".into(),
                 (None, _) => "tuple-trees".into(),
             });
@@ -189,12 +193,8 @@ impl ApplicationReport<'_> {
 
     pub(super) fn row(&self, has_given_faults: bool) -> RunRow {
         let (job, run @ CheckedRun { outcome, .. }) = (self.job, self.run);
-        let inconclusive = run.inconclusive.as_ref().filter(|_| run.finding.is_none());
-        let inconclusive = inconclusive.map(|reason| {
-            let (why, remedy, name) = sentences::inconclusive(reason, job, outcome);
-            let why = if remedy.is_empty() { why } else { format!("{why}; {remedy}") };
-            InconclusiveSummary::new("application", name, why)
-        });
+        let reason = run.findings.inconclusive_reasons.first().filter(|_| run.finding().is_none());
+        let inconclusive = reason.map(|reason| self.reason(reason));
         let failures = run.signatures().into_iter().map(|(signature, finding)| RunFailure {
             signature,
             sentence: format!("{}: {}", job.name, sentences::finding(finding)),
@@ -211,7 +211,7 @@ impl ApplicationReport<'_> {
             failures: failures.collect(),
             inconclusive,
             digest: case::digest(job, run),
-            vacuous: run.inconclusive == Some(InconclusiveKind::NoFaultTookEffect),
+            vacuous: run.inconclusive() == Some(&InconclusiveKind::NoFaultTookEffect),
             effective_faults: outcome.faults().count() as u64,
             details: RunDetails {
                 obligations: self.obligations(has_given_faults, Level::Guarantee),
@@ -220,7 +220,7 @@ impl ApplicationReport<'_> {
                 counts: json!({ "faults": faults, "compared": self.describe_rules() }),
                 reached: BTreeMap::new(),
                 warnings,
-                excuses: run.excuses.clone(),
+                excuses: run.findings.excuse_names(),
                 caveats: Vec::from_iter(
                     has_uncompared_values.then(|| "with values that were not compared".into()),
                 ),

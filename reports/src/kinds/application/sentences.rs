@@ -6,7 +6,7 @@ use stormglass_applications::checker::{ApplicationFinding, InconclusiveKind, Wro
 use stormglass_applications::job::{ApplicationJob, Executable, Guarantee};
 use stormglass_applications::ledger::Entry;
 use stormglass_applications::outcome::{ApplicationOutcome, Ending, SESSION_EXPIRED};
-use stormglass_applications::rows::{Parts, Row, Shape};
+use stormglass_applications::rows::{Parts, Row};
 use stormglass_kafka_wire::events::{BrokerEvent, Position};
 
 use super::{services, storm};
@@ -96,7 +96,7 @@ pub(super) fn record((position, entry): &(Position, Entry)) -> String {
 
 /// Describes a finding for the verdict line.
 pub(super) fn finding(finding: &ApplicationFinding) -> String {
-    let Some(WrongSink { name, shape, guarantee: required, difference, .. }) = &finding.sink else {
+    let Some(sink @ WrongSink { name, guarantee: required, .. }) = &finding.sink else {
         return match &finding.cause {
             Cause::Storm(bug) => storm::describe_bug(bug).0,
             Cause::OffsetReset => "a spout has skipped records of its input".into(),
@@ -104,25 +104,14 @@ pub(super) fn finding(finding: &ApplicationFinding) -> String {
                 "the application drops out of its group while it works".into()
             }
             Cause::FailedTuples { records } => format!("{} given up", were(*records, "record")),
+            Cause::IgnoredRefusals { topic, records } => {
+                format!("{} never written to `{topic}`", were(*records, "record"))
+            }
             Cause::StuckInstance { .. } => "an instance runs, but has stopped working".into(),
             _ => "the application does not finish its input".into(),
         };
     };
-    let (missing, repeated, unexpected) =
-        (&difference.missing, &difference.repeated, &difference.unexpected);
-    // In a table, a missing and an unexpected row with the same key are one wrong value.
-    let has_key =
-        |row: &&Row| !row.key.is_null() && unexpected.iter().any(|other| other.key == row.key);
-    let changed = if *shape == Shape::Table { missing.iter().filter(has_key).count() } else { 0 };
-    let numbers = [
-        (changed, "wrong value"),
-        (missing.len() - changed, "missing row"),
-        (repeated.len(), "repeated row"),
-        (unexpected.len() - changed, "unexpected row"),
-    ];
-    let numbers = numbers.iter().filter(|(count, _)| *count > 0);
-    let numbers =
-        join_with_and(&Vec::from_iter(numbers.map(|(count, noun)| plural(*count as u64, noun))));
+    let numbers = sink.counts();
     match finding.cause {
         Cause::MissingRepartition => {
             format!("`{name}` has {numbers}, compared with a run on one partition")
@@ -213,6 +202,12 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
             format!("a write to `{topic}` failed, and probably the application went on"),
             "check the result of each send before the commit, which `flush` does not; after an \
              abort, seek back to the committed offsets",
+        ),
+        Cause::IgnoredRefusals { .. } => (
+            "even without faults, `send` refuses records, as it does above `max.request.size`, and \
+             the application ignores its result"
+                .into(),
+            "give `send` a callback, or read its result; `--allow missing-rows` accepts the loss",
         ),
         Cause::IgnoredTransactionTimeout => (
             "probably the application went on after a transaction had timed out, without the rows \

@@ -158,7 +158,7 @@ fn testbed(application: &Application) -> Result<&Testbed> {
         let report = ApplicationReport { job: &application.job, reference: None, run: &run };
         let output =
             run.outcome.last_lines.last().map_or(String::new(), |line| format!("\n  {line}"));
-        format!("{}{output}\nhelp: `run` with the same settings says more", report.sentence())
+        format!("{}{output}\nhelp: `run` with the same settings says more", report.headline())
             .into()
     })
 }
@@ -278,7 +278,7 @@ fn report(
     if let Some((cell, run)) =
         runs().find(|(_, run)| run.verdict() == verdict && verdict != Verdict::Passed)
     {
-        let sentence = ApplicationReport { job, reference: None, run }.sentence();
+        let sentence = ApplicationReport { job, reference: None, run }.headline();
         let faults = super::case::lines(&run.outcome.plan.faults).join(", ");
         let seed = run.outcome.plan.seed;
         page.lead.line(

@@ -18,7 +18,7 @@ use stormglass_scenarios::outcome::{InconclusiveReason, Quantiles, RunOutcome, V
 use stormglass_verdict::checks::Skipped;
 
 use crate::summary::Report;
-use crate::text::describe_proof;
+use crate::text::Wording;
 
 #[cfg(test)]
 mod tests;
@@ -132,11 +132,8 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         RunFailure { signature, sentence: names.finding(&violation.finding) }
     });
     let inconclusive = outcome.inconclusive_reason().map(|reason| InconclusiveSummary {
-        cause: reason.cause.name().to_string(),
-        reason: reason.why.name().to_string(),
-        why: names.inconclusive_reason(reason),
-        proofs: reason.proofs.iter().map(describe_proof).collect(),
         gave_up: has_given_up_early(report),
+        ..names.reason(reason)
     });
     let mut fault_phases = Vec::new();
     for fault in outcome.faults.iter().filter(|fault| fault.took_effect) {
@@ -156,8 +153,6 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         // The whole runs of the campaign compare the result, and its first line counts the others.
         warnings.retain(|(kind, _)| kind != Skipped::Unfinished.name());
     }
-    let excuses = outcome.findings.excused.iter().map(|excused| excused.excuse);
-    let excuses = excuses.filter(|excuse| !excuse.effect.is_symptom());
     RunRow {
         scenario: outcome.scenario.clone(),
         seed: outcome.seed,
@@ -174,7 +169,7 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
             caveats,
             warnings,
-            excuses: excuses.map(|excuse| excuse.name.to_string()).collect(),
+            excuses: outcome.findings.excuse_names(),
         },
     }
 }

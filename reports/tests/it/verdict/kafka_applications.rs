@@ -306,6 +306,24 @@ fn bugs_on_the_jvm_are_found_and_named() {
 
 #[test]
 #[ignore = "slow: minutes"]
+fn records_that_the_producer_refuses_unnoticed_are_lost() {
+    let Some(project) = Project::new("kafka-refused", 20) else { return };
+    for release in RELEASES {
+        let run = |options, ways| {
+            project.java(&format!("run --fault none {options}"), release, &format!("Copy {ways}"))
+        };
+        assert_says(&run("", "plain large unawaited"), 1, "3 records were never written to `out`");
+        assert_says(
+            &run("--allow missing-rows:out=3", "plain large unawaited"),
+            0,
+            "3 missing-rows",
+        );
+        assert_says(&run("", "plain unawaited"), 0, "passed");
+    }
+}
+
+#[test]
+#[ignore = "slow: minutes"]
 fn correct_applications_pass_and_repeat_in_a_cold_jvm() {
     let Some(project) = Project::new("kafka-right", 200) else { return };
     let applications = [

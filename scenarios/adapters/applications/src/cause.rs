@@ -59,6 +59,11 @@ pub enum Cause {
     IgnoredWriteError {
         topic: String,
     },
+    /// The producer has refused records before it sent them, and the application has not looked.
+    IgnoredRefusals {
+        topic: String,
+        records: u64,
+    },
     /// Rows are missing after a transaction has timed out.
     IgnoredTransactionTimeout,
     RetryWithoutIdempotence {
@@ -112,7 +117,9 @@ impl Cause {
             Cause::AbortedInputProcessed => "aborted-input-processed",
             Cause::LeaderOnlyAcks { .. } => "leader-only-acks",
             Cause::SequenceReused => "sequence-reused",
-            Cause::IgnoredWriteError { .. } => "ignored-write-error",
+            Cause::IgnoredWriteError { .. } | Cause::IgnoredRefusals { .. } => {
+                "ignored-write-error"
+            }
             Cause::IgnoredTransactionTimeout => "ignored-transaction-timeout",
             Cause::RetryWithoutIdempotence { .. } => "retry-without-idempotence",
             Cause::RebalanceLoop { .. } => "rebalance-loop",

@@ -5,93 +5,46 @@
 //! field of a row; it is accumulating if it changes when a record is delivered twice, as a count
 //! does. For a Storm topology, the `Account` also gives the outcome of each spout tuple.
 //!
-//! The checker only reports findings, and the evidence for [their excuses](excuses).
+//! The checker only reports findings, and the evidence for their excuses.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use stormglass_kafka_wire::events::{BrokerEvent, Position};
-use stormglass_runner::difference::RowDifference;
+use stormglass_format::budget::Name;
+use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_runner::difference::{AnomalyCounts, RowDifference};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
+use stormglass_scenarios::excuses::EXCUSES;
+use stormglass_scenarios::excuses::comparison::{
+    DEAD_LETTERS, DeadLetters, ExactState, Ignored, PendingRecords, UnknownRepeats,
+};
 use stormglass_scenarios::outcome::record_outcomes::{
     Acceptance, OutcomeEffect, OutcomeRule, RecordOutcome, RecordOutcomes,
 };
-use stormglass_verdict::decision::{Reported, decide};
-use stormglass_verdict::finding::Invariant;
+use stormglass_verdict::decision::{RunFindings, decide};
 
-use self::excuses::{
-    DEAD_LETTERS, DeadLetters, EXCUSES, ExactSink, Findings, Ignored, PendingRecords,
-    UnknownRepeats,
-};
+pub use self::finding::{ApplicationFinding, InconclusiveKind, WrongSink};
+use self::saved::SavedRun;
 use crate::cause::Cause;
 use crate::job::Guarantee;
-use crate::ledger::{Entry, Ledger, Measurements};
+use crate::ledger::{Ledger, Measurements};
 use crate::outcome::{ApplicationOutcome, Ending, Standing, System};
 use crate::reference::{Reference, SinkRule};
 use crate::rows::{Parts, Row, Shape, compare, peaks};
 use crate::storm::account::{Account, evident_bugs, settle};
-use crate::storm::bug::{TopologyBug, TopologyBugKind};
-use crate::storm::trace::Trace;
+use crate::storm::bug::TopologyBug;
+use crate::storm::trace::{Trace, state_sink};
 
-pub mod excuses;
+mod finding;
+mod saved;
 #[cfg(test)]
 mod tests;
-
-/// A violated guarantee.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ApplicationFinding {
-    pub cause: Cause,
-    /// `None` if the application did not finish.
-    pub sink: Option<WrongSink>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct WrongSink {
-    pub name: String,
-    pub shape: Shape,
-    pub guarantee: Guarantee,
-    /// Only the differences that the guarantee and `--allow` forbid.
-    pub difference: RowDifference<Row>,
-    /// The input record of the first missing or repeated row, if the row names it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub record: Option<(Position, Entry)>,
-}
-
-/// A reason why a run does not pass, although nothing is known to be wrong.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum InconclusiveKind {
-    /// The run did not finish; its [`Ending`] says why.
-    Incomplete,
-    NoOutput,
-    /// The first run without faults has written this number of rows, and the second one none.
-    StateOutlivesRun {
-        rows: usize,
-    },
-    /// These parts of a sink differ among runs without faults.
-    DependsOnTiming(String, Parts),
-    /// The sink has rows only in this run, as a dead-letter topic may.
-    NewSink(String),
-    /// A topology writes to this table or stub, but no input determines the rows.
-    UncomparedSink(String),
-    NoFaultTookEffect,
-    /// All rows of this sink are equal in their compared parts, so a duplicate could hide a loss.
-    RowsAlike(String),
-    /// Records were redelivered, but the reference run that shows the effect of that did not
-    /// finish.
-    RepeatsUnknown,
-    /// No record of a topology is complete; or this bolt still holds records at the end, which it
-    /// does not without faults.
-    Pending(Option<String>),
-    /// A spout has emitted so much that its further tuples were dropped.
-    Silenced,
-}
 
 /// What the checks of a run have found, before any excuse.
 #[derive(Default)]
 pub(crate) struct Checks {
-    pub(crate) findings: Findings,
+    pub(crate) findings: RunFindings,
     /// All differences of rows, also those that the guarantee or `--allow` accepts.
     record_outcomes: RecordOutcomes,
     /// The sinks whose accumulating parts were not compared.
@@ -100,68 +53,31 @@ pub(crate) struct Checks {
     measurements: Measurements,
 }
 
-/// A run with its verdict, as a case file stores it.
+/// A run with its decided findings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(into = "SavedRun", try_from = "SavedRun")]
 pub struct CheckedRun {
     pub outcome: ApplicationOutcome,
-    /// The failure that reports, cases and shrinking are about.
-    pub finding: Option<ApplicationFinding>,
-    /// The failures of other sinks and components.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub other_findings: Vec<ApplicationFinding>,
-    pub inconclusive: Option<InconclusiveKind>,
+    /// The first violation is the one that reports, cases and shrinking are about.
+    pub findings: RunFindings,
+    /// All differences of rows, also those that the guarantee or `--allow` accepts.
+    pub record_outcomes: RecordOutcomes,
     /// The sinks whose accumulating parts were not compared, because records were redelivered.
-    #[serde(rename = "excused")]
     pub partly_compared: BTreeSet<String>,
-    /// The names of the excuses that have kept a finding from failing the run.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub excuses: BTreeSet<String>,
-    /// The sink, the rule and the number of the wrong rows that `--allow` or dead letters excuse.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub allowed: Vec<(String, OutcomeRule, u64)>,
     /// The record accounting of a Storm topology; `None` for a Kafka application.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
     pub measurements: Measurements,
 }
 
-impl WrongSink {
-    pub(crate) fn has_unexpected_rows(&self) -> bool {
-        !self.difference.unexpected.is_empty()
-    }
-}
-
-impl Reported for ApplicationFinding {
-    type Reason = InconclusiveKind;
-
-    fn invariant(&self) -> Invariant {
-        match (&self.cause, &self.sink) {
-            (Cause::StaleChangelog | Cause::FailedTuples { .. }, _) => Invariant::Hazard,
-            (_, Some(_)) => Invariant::SameRows,
-            (Cause::Storm(bug), _) if bug.kind == TopologyBugKind::BatchCountedTwice => {
-                Invariant::NoDuplicate
-            }
-            (Cause::Storm(_) | Cause::OffsetReset, _) => Invariant::NoLoss,
-            (_, None) => Invariant::Progress,
-        }
+impl Checks {
+    /// Reports a violation that no single sink shows.
+    fn report(&mut self, cause: Cause, run: &ApplicationOutcome) {
+        let finding = ApplicationFinding { cause, sink: None };
+        self.findings.violations.push(finding.into_violation(run.ended));
     }
 
-    /// The checker reports causes before their symptoms.
-    fn sort(findings: &mut Findings) {
-        findings.violations.sort_by_key(|finding| finding.invariant() == Invariant::Hazard);
-    }
-
-    fn signature(&self) -> Signature {
-        let invariant = match (&self.cause, &self.sink) {
-            (Cause::Unknown, None) => "progress",
-            (Cause::Unknown, Some(_)) => "wrong-rows",
-            (cause, _) => cause.name(),
-        };
-        let component = match (&self.cause, &self.sink) {
-            (Cause::Storm(bug), _) => bug.component.clone(),
-            (_, sink) => sink.as_ref().map(|sink| sink.name.clone()).unwrap_or_default(),
-        };
-        Signature { invariant: invariant.to_string(), component }
+    fn mark_inconclusive(&mut self, kind: Option<InconclusiveKind>) {
+        self.findings.inconclusive_reasons.extend(kind.map(Into::into));
     }
 }
 
@@ -253,11 +169,13 @@ impl SinkRule {
                 difference
             }
         };
-        let counts = difference.counts(self.rows.len() as u64, |row| row.key.to_string());
+        let counts = difference.counts(self.rows.len() as u64, Row::key_text);
         let refused = record_outcomes.check_rows(allowed, sink, Some(self.guarantee), counts, None);
         let [forbids_missing, forbids_unexpected, forbids_repeated] =
             OutcomeRule::OF_ROWS.map(|rule| refused.contains(&rule));
-        if !forbids_unexpected {
+        if !forbids_unexpected && !difference.unexpected.is_empty() {
+            difference.missing =
+                difference.unreplaced(Row::key_text).into_iter().cloned().collect();
             difference.unexpected.clear();
         }
         // A changed row is shown beside the row that it replaces.
@@ -281,7 +199,6 @@ impl CheckedRun {
         let cause = Cause::rebalance_loop(outcome).filter(|_| is_harmed);
         let trace = outcome.trace.as_ref().filter(|_| !outcome.is_complete());
         let cause = trace.and_then(|trace| evident_bugs(trace).next()).map(Cause::Storm).or(cause);
-        let finding = cause.map(|cause| ApplicationFinding { cause, sink: None });
         let inconclusive = match outcome.is_complete() {
             false => Some(InconclusiveKind::Incomplete),
             true => match &outcome.trace {
@@ -291,71 +208,73 @@ impl CheckedRun {
             .then_some(InconclusiveKind::NoOutput),
         };
         let mut checks = Checks::default();
-        checks.findings.violations.extend(finding);
-        checks.findings.inconclusive_reasons.extend(inconclusive);
+        if let Some(cause) = cause {
+            checks.report(cause, outcome);
+        }
+        checks.mark_inconclusive(inconclusive);
         (!checks.findings.is_empty()).then(|| CheckedRun::decide(outcome.clone(), checks))
     }
 
-    /// Applies the excuses, and keeps the first finding at each sink and component.
+    /// Applies the excuses.
     pub(crate) fn decide(outcome: ApplicationOutcome, checks: Checks) -> CheckedRun {
-        let Checks { findings, record_outcomes, partly_compared, account, measurements } = checks;
-        let (_, Findings { mut violations, excused, inconclusive_reasons, .. }) =
-            decide(findings, EXCUSES);
-        let mut places = BTreeSet::new();
-        violations.retain(|finding| {
-            let place = finding.signature().component;
-            place.is_empty() || places.insert(place)
-        });
-        let mut violations = violations.into_iter();
-        let mut allowed = Vec::new();
-        for RecordOutcome { place, rule, count, accepted, .. } in record_outcomes.rules {
-            if accepted == Some(Acceptance::Allowed) {
-                allowed.push((place, rule, count));
+        let Checks { findings, mut record_outcomes, partly_compared, account, measurements } =
+            checks;
+        let (_, findings) = decide(findings, EXCUSES);
+        let with_letters = findings.excused.iter().filter(|found| *found.excuse == DEAD_LETTERS);
+        for (sink, _) in with_letters.filter_map(|found| found.violation.finding.wrong_rows()) {
+            for rows in &mut record_outcomes.rules {
+                if rows.place == sink.0 && rows.rule == OutcomeRule::MissingRows {
+                    rows.rule = OutcomeRule::DeadLetters;
+                    rows.accepted = Some(Acceptance::Allowed);
+                }
             }
         }
-        let with_letters = excused.iter().filter(|excused| *excused.excuse == DEAD_LETTERS);
-        for sink in with_letters.flat_map(|excused| &excused.violation.sink) {
-            let rows = sink.difference.missing.len() as u64;
-            allowed.push((sink.name.clone(), OutcomeRule::DeadLetters, rows));
-        }
-        let excuses = excused.iter().map(|excused| excused.excuse);
-        let excuses = excuses.filter(|excuse| !excuse.effect.is_symptom());
-        CheckedRun {
-            outcome,
-            finding: violations.next(),
-            other_findings: violations.collect(),
-            inconclusive: inconclusive_reasons.into_iter().next(),
-            partly_compared,
-            excuses: excuses.map(|excuse| excuse.name.to_string()).collect(),
-            allowed,
-            account,
-            measurements,
-        }
+        CheckedRun { outcome, findings, record_outcomes, partly_compared, account, measurements }
     }
 
     pub fn verdict(&self) -> Verdict {
-        let failures = self.finding.iter().chain(&self.other_findings).map(Reported::verdict);
-        Verdict::of(failures.chain(self.inconclusive.iter().map(|_| Verdict::Inconclusive)))
+        self.findings.verdict()
+    }
+
+    /// Returns the details of the leading failure.
+    pub fn finding(&self) -> Option<&ApplicationFinding> {
+        ApplicationFinding::of(&self.findings.violations.first()?.finding)
+    }
+
+    /// Returns the details of the main reason to be inconclusive.
+    pub fn inconclusive(&self) -> Option<&InconclusiveKind> {
+        InconclusiveKind::of(self.findings.inconclusive_reasons.first()?)
+    }
+
+    /// Returns the wrong rows that `--allow` or dead letters excuse.
+    pub fn allowed(&self) -> impl Iterator<Item = &RecordOutcome> {
+        let rules = self.record_outcomes.rules.iter();
+        rules.filter(|rows| rows.accepted == Some(Acceptance::Allowed))
     }
 
     /// Returns the signature of the leading failure.
     pub fn signature(&self) -> Option<Signature> {
-        self.finding.as_ref().map(ApplicationFinding::signature)
+        Some(self.findings.violations.first()?.signature())
     }
 
-    /// Returns the distinct failures of the run, the leading one first.
+    /// Returns the first failure at each sink and component, the leading one first.
     pub fn signatures(&self) -> Vec<(Signature, &ApplicationFinding)> {
-        let findings = self.finding.iter().chain(&self.other_findings);
-        findings.map(|finding| (finding.signature(), finding)).collect()
+        let mut places = BTreeSet::new();
+        let mut failures = Vec::new();
+        for violation in &self.findings.violations {
+            let signature = violation.signature();
+            if let Some(finding) = ApplicationFinding::of(&violation.finding)
+                && (signature.component.is_empty() || places.insert(signature.component.clone()))
+            {
+                failures.push((signature, finding));
+            }
+        }
+        failures
     }
 
     /// Makes the failure with this signature the leading one, if the run has it.
     pub fn lead_with(&mut self, signature: &Signature) {
-        let mut others = self.other_findings.iter_mut();
-        let wanted = others.find(|other| other.signature() == *signature);
-        if let Some((leading, wanted)) = self.finding.as_mut().zip(wanted) {
-            std::mem::swap(leading, wanted);
-        }
+        self.findings.violations.sort_by_key(|violation| violation.signature() != *signature);
     }
 }
 
@@ -389,43 +308,69 @@ impl Reference {
     /// Returns all findings of a run, and the evidence for their excuses.
     pub(crate) fn checks(&self, run: &ApplicationOutcome) -> Checks {
         let mut checks = Checks { measurements: self.measure(run), ..Checks::default() };
-        checks.findings.inconclusive_reasons.extend(self.inconclusive_reason(run));
+        checks.mark_inconclusive(self.inconclusive_reason(run));
         if let Some((account, bugs)) = self.settle(run) {
-            self.check_account(&account, bugs, &mut checks);
+            self.check_account(run, &account, bugs, &mut checks);
             checks.account = Some(account);
         }
-        let found = self.findings(run, &mut checks.record_outcomes);
-        let Findings { violations, evidence, .. } = &mut checks.findings;
-        for sink in found.iter().flat_map(|finding| &finding.sink) {
-            if self.has_dead_letters(sink, run) {
-                let rows = sink.difference.missing.len();
-                evidence.add(DeadLetters { sink: sink.name.clone(), rows });
+        for finding in self.findings(run, &mut checks.record_outcomes) {
+            if let Some(sink) = &finding.sink
+                && self.has_dead_letters(sink, run)
+            {
+                let rows = sink.difference.missing.len() as u64;
+                checks.findings.evidence.add(DeadLetters { sink: Name(sink.name.clone()), rows });
             }
+            checks.findings.violations.push(finding.into_violation(run.ended));
         }
-        violations.extend(found);
-        evidence.add(Ignored(self.ignored.clone()));
+        self.check_refusals(run, &mut checks);
+        let evidence = &mut checks.findings.evidence;
+        for name in &self.ignored {
+            evidence.add(Ignored(Name(name.clone())));
+        }
         for (sink, rule) in &self.rules {
             if rule.is_partly_compared(run, &self.run) {
                 checks.partly_compared.insert(sink.clone());
             }
             if self.lacks_repeats(rule, run) {
-                evidence.add(UnknownRepeats(sink.clone()));
-            }
-            if run.trace.is_some() && self.is_exact(sink, rule, run) {
-                evidence.add(ExactSink(sink.clone()));
+                let reason = InconclusiveKind::RepeatsUnknown.into();
+                evidence.add(UnknownRepeats { sink: Name(sink.clone()), reason });
             }
         }
         checks
     }
 
+    /// Reports the records that a producer has refused without faults, unnoticed by the
+    /// application. The comparison cannot show those, because each run lacks them.
+    fn check_refusals(&self, run: &ApplicationOutcome, checks: &mut Checks) {
+        for (topic, &records) in &self.run.ignored_refusals {
+            let expected = self.run.rows(topic).len() as u64 + records;
+            let counts = AnomalyCounts { expected, missing: records, ..AnomalyCounts::default() };
+            let outcomes = &mut checks.record_outcomes;
+            if !outcomes.check_rows(&self.allowed, topic, self.guarantee, counts, None).is_empty() {
+                checks.report(Cause::IgnoredRefusals { topic: topic.clone(), records }, run);
+            }
+        }
+    }
+
     /// Reports the bugs of a topology, its pending records, and those that it has given up.
-    fn check_account(&self, account: &Account, bugs: Vec<TopologyBug>, checks: &mut Checks) {
-        let findings = &mut checks.findings;
-        let of_all_sinks = |cause| ApplicationFinding { cause, sink: None };
-        findings.violations.extend(bugs.into_iter().map(Cause::Storm).map(of_all_sinks));
-        findings.inconclusive_reasons.extend(self.inconclusive_by_account(account));
+    fn check_account(
+        &self,
+        run: &ApplicationOutcome,
+        account: &Account,
+        bugs: Vec<TopologyBug>,
+        checks: &mut Checks,
+    ) {
+        for bug in bugs {
+            let state = self.rules.get_key_value(&state_sink(&bug.component));
+            if state.is_some_and(|(sink, rule)| self.is_exact(sink, rule, run)) {
+                checks.findings.evidence.add(ExactState(Name(bug.component.clone())));
+            }
+            checks.report(Cause::Storm(bug), run);
+        }
+        checks.mark_inconclusive(self.inconclusive_by_account(account));
         if let Some(bolt) = account.pending.keys().next() {
-            findings.evidence.add(PendingRecords(bolt.clone()));
+            let reason = InconclusiveKind::Pending(Some(bolt.clone())).into();
+            checks.findings.evidence.add(PendingRecords(reason));
         }
         let records = account.rejected;
         let may_lose = self.guarantee == Some(Guarantee::AtMostOnce);
@@ -435,7 +380,7 @@ impl Reference {
             ..RecordOutcome::new(OutcomeRule::FailedTuples, OutcomeEffect::Lost, "spouts", records)
         };
         if !checks.record_outcomes.add(&self.allowed, given_up) {
-            findings.violations.push(of_all_sinks(Cause::FailedTuples { records }));
+            checks.report(Cause::FailedTuples { records }, run);
         }
     }
 
@@ -525,7 +470,8 @@ impl Reference {
             let row = difference.missing.first().or(difference.repeated.first());
             let linked = self.links.get_key_value(name).zip(row);
             let record = linked.and_then(|(link, row)| Ledger::record_of(run, link, row));
-            WrongSink { name: name.clone(), shape, guarantee, difference, record }
+            let expected = self.rules[name].rows.len() as u64;
+            WrongSink { name: name.clone(), shape, guarantee, expected, difference, record }
         };
         let split = self.split_state.iter().map(|(sink, difference)| ApplicationFinding {
             cause: Cause::MissingRepartition,

@@ -67,6 +67,11 @@ fn decode_registered(bytes: &[u8], registry: &SchemaRegistry) -> Option<Value> {
 }
 
 impl Row {
+    /// Returns the text by which a changed row is matched with the row that it replaces.
+    pub(crate) fn key_text(&self) -> String {
+        self.key.to_string()
+    }
+
     /// Returns the name and the text of each part that is not `left_out`.
     pub(crate) fn parts(&self, left_out: &Parts) -> Vec<(String, String)> {
         let mut parts = row_parts::of_row(&self.key, &self.value);

@@ -271,6 +271,7 @@ impl<'a> Run<'a> {
                 has_whole_keys: false,
                 missing_topics: BTreeSet::new(),
                 taken_settings: BTreeSet::new(),
+                ignored_refusals: BTreeMap::new(),
                 points: BTreeSet::new(),
                 trace: None,
             },
@@ -399,6 +400,12 @@ impl<'a> Run<'a> {
                 self.supervisor.on_exit(self, instance, status)
             }
             InstanceEvent::Printed { instance, line } => self.on_printed(instance, line),
+            InstanceEvent::IgnoredRefusals { topic, records: 0 } => {
+                self.record.ignored_refusals.remove(&topic);
+            }
+            InstanceEvent::IgnoredRefusals { topic, records } => {
+                self.record.ignored_refusals.insert(topic, records);
+            }
             InstanceEvent::TookSetting(name) => _ = self.record.taken_settings.insert(name),
         }
         Ok(())

@@ -15,9 +15,10 @@ use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::shrink::{Search, ShrinkBudget, ShrinkProgress};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
+use stormglass_scenarios::excuses::comparison::UnstableSink;
 use stormglass_services::postgres::Postgres;
+use stormglass_verdict::decision::RunFindings;
 
-use crate::checker::excuses::{Drift, Findings};
 use crate::checker::{CheckedRun, InconclusiveKind};
 use crate::input::{self, InputRecord};
 use crate::job::{ApplicationJob, EPOCH, Executable};
@@ -181,9 +182,10 @@ impl Launcher {
             _ => require_fit(burst)?,
         };
         if let Some(mut unfit) = CheckedRun::of_unfit_reference(&shifted) {
-            if unfit.inconclusive == Some(InconclusiveKind::NoOutput) {
+            if unfit.inconclusive() == Some(&InconclusiveKind::NoOutput) {
                 let rows = even.sinks.values().map(Vec::len).sum();
-                unfit.inconclusive = Some(InconclusiveKind::StateOutlivesRun { rows });
+                let reason = InconclusiveKind::StateOutlivesRun { rows };
+                unfit.findings.inconclusive_reasons = vec![reason.into()];
             }
             return Err(Unprepared::Unfit(Box::new(unfit)));
         }
@@ -278,7 +280,7 @@ impl Testbed {
         }
         if reference.rules.is_empty() && !is_traced {
             let mut unfit = reference.check(reference.run.clone());
-            unfit.inconclusive.get_or_insert(InconclusiveKind::NoOutput);
+            unfit.findings.inconclusive_reasons.push(InconclusiveKind::NoOutput.into());
             return Err(Unprepared::Unfit(Box::new(unfit)));
         }
         Ok(Testbed { job, reference, launcher })
@@ -332,19 +334,23 @@ impl Testbed {
 
     /// Makes another run without faults if a sink has unexpected rows: the real clock has advanced
     /// since the reference runs, and a row may contain the minute.
-    fn drifts(&self, findings: &Findings) -> Result<Vec<Drift>, String> {
-        let wrong = findings.violations.iter().flat_map(|finding| &finding.sink);
-        let suspects = Vec::from_iter(wrong.filter(|sink| sink.has_unexpected_rows()));
+    fn drifts(&self, findings: &RunFindings) -> Result<Vec<UnstableSink>, String> {
+        let wrong = findings.violations.iter().filter_map(|found| found.finding.wrong_rows());
+        let suspects = Vec::from_iter(wrong.filter(|(_, rows)| rows.changed > 0));
         if suspects.is_empty() {
             return Ok(Vec::new());
         }
         let plan = &self.reference.run.plan;
         let later = self.launcher.run(&self.job, plan, &|_| Standing::Unknown, &|_, _, _| {})?;
-        let drifts = suspects.into_iter().map(|sink| Drift {
-            sink: sink.name.clone(),
-            parts: self.reference.drift(&sink.name, &later),
-        });
-        Ok(drifts.filter(|drift| later.is_complete() && !drift.parts.is_empty()).collect())
+        let mut drifts = Vec::new();
+        for (sink, _) in suspects {
+            let parts = self.reference.drift(&sink.0, &later);
+            if later.is_complete() && !parts.is_empty() {
+                let reason = InconclusiveKind::DependsOnTiming(sink.0.clone(), parts).into();
+                drifts.push(UnstableSink { sink: sink.clone(), loses_rows: false, reason });
+            }
+        }
+        Ok(drifts)
     }
 
     /// Returns the smallest run that fails for the same reason, and the number of runs tried.

@@ -14,6 +14,8 @@ use stormglass_flink_rules::options::table::PARALLELISM;
 use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Operation, Scenario};
+use stormglass_runner::difference::AnomalyCounts;
+use stormglass_scenarios::excuses::comparison::SameWithoutRestores;
 use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_scenarios::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradedState, Why};
@@ -185,7 +187,15 @@ fn apply(
         Diagnosis::Volatile { sink, parts } => {
             outcome.assume(Assumed::Volatile { sink, parts: Vec::from_iter(parts) });
         }
-        Diagnosis::Continues { sink, cause, has_expired } => {
+        Diagnosis::SameLastRows { sink, counts, cause } => {
+            report_legal_rows(&sink, counts, &cause, outcome);
+            let text = format!(
+                "only the last row of each key matches the fault-free run, because {cause}"
+            );
+            apply(Diagnosis::Remark { sink, text }, setup, job, late, outcome);
+        }
+        Diagnosis::Continues { sink, counts, cause, has_expired } => {
+            report_legal_rows(&sink, counts, &cause, outcome);
             if has_expired {
                 warn_of_expiry(sink.clone(), format!("its rows differ, because {cause}"), outcome);
             }
@@ -251,6 +261,17 @@ fn apply(
                 .mark_inconclusive(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
     }
+}
+
+/// Reports rows that differ from those without faults, with the evidence that no restore is to
+/// blame.
+fn report_legal_rows(sink: &str, counts: AnomalyCounts, cause: &str, outcome: &mut RunOutcome) {
+    let sink = Name(sink.into());
+    outcome.findings.evidence.add(SameWithoutRestores(sink.clone()));
+    let subject = Subject::Component(sink.clone());
+    let cause = Some(UserText(cause.into()));
+    let finding = Finding::RowAnomalies { sink, counts, missing: None, extra: None, cause };
+    outcome.report(Violation { subject, finding, at: outcome.ended, events: Vec::new() });
 }
 
 /// Adds the first warning that expired state changes the rows of a sink.

@@ -5,15 +5,15 @@
 //!
 //! 1. Run the baseline. If that fails too, its findings are reported.
 //! 2. Compare the rows of each sink, and apply the delivery guarantee to the difference.
-//! 3. Before reporting a violation, rule out two other explanations, which make the run
-//!    inconclusive: a subprocess is nondeterministic, or the rows depend on message delays.
+//! 3. After a violation, look for the evidence of two excuses: a subprocess is nondeterministic, or
+//!    the rows depend on message delays.
 //!
 //! An *external* component is a spout or bolt that runs as a subprocess. A run's *journal* records
 //! the requests to its subprocesses and their answers.
 //!
 //! A row is *missing* if only the baseline has it, *changed* if the baseline does not have it, and
 //! *repeated* if the run has too many copies. Changed and repeated rows are *surplus* rows. A
-//! finding calls the number of missing rows `lost`, and its example of a surplus row `extra`.
+//! finding calls its example of a surplus row `extra`.
 
 #![allow(clippy::result_large_err, reason = "it is returned once per run")]
 
@@ -28,6 +28,7 @@ use stormglass_format::plan::Fork;
 use stormglass_format::scenario::{Guarantee, Operation};
 use stormglass_multilang::{AnomalyCause, SecondRun, SubprocessJournal};
 use stormglass_runner::difference::{AnomalyCounts, RowDifference};
+use stormglass_scenarios::excuses::comparison::UnstableSink;
 use stormglass_scenarios::outcome::record_outcomes::{NO_ACKERS, OutcomeRule, RecordOutcomes};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows, VisibleChange};
 use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
@@ -265,9 +266,8 @@ fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Inco
     if !can_compare_rows {
         return Ok(());
     }
-    let violations = compare_rows(run, &baseline, outcome)?;
+    compare_rows(run, &baseline, outcome)?;
     outcome.checks[check_index] = CheckFacts::new(CheckKind::SameRows, Ok(()));
-    outcome.findings.violations.extend(violations);
     Ok(())
 }
 
@@ -308,30 +308,29 @@ fn violates_guarantee(
     !outcomes.check_rows(allowed, &sink.name, guarantee, counts, cause).is_empty()
 }
 
-/// Compares the rows of each sink with those of the baseline, and returns the violations.
+/// Compares the rows of each sink with those of the baseline, and reports the violations.
 fn compare_rows(
     run: &EndedRun<'_>,
     baseline: &RunOutcome,
     outcome: &mut RunOutcome,
-) -> Result<Vec<Violation>, InconclusiveReason> {
+) -> Result<(), InconclusiveReason> {
     let setup = run.setup();
     let Setup { scenario, topology, .. } = setup;
-    let (mut violations, mut all_repeated) = (Vec::new(), 0);
+    let mut all_repeated = 0;
     // A second baseline with other message delays. It is only run once a violation is found.
     let mut other_delays: Option<RunOutcome> = None;
     for (index, (found, expected)) in run.rows().iter().zip(&baseline.rows).enumerate() {
         let anomalies = Anomalies::between(expected, found);
-        let AnomalyCounts { missing: lost, changed, repeated, .. } = anomalies.counts;
-        if lost + changed + repeated == 0 {
+        let counts = anomalies.counts;
+        if counts.is_empty() {
             continue;
         }
         let sink = topology.find(&found.sink).expect("rows belong to sinks");
         let emitter = topology.component(sink.inputs[0].from);
         let (culprit, cause) = find_cause(run, sink, &anomalies, outcome, baseline).unzip();
-        all_repeated += repeated;
+        all_repeated += counts.repeated;
         let detail = cause.as_ref().map(ToString::to_string);
-        if !violates_guarantee(setup, &mut outcome.record_outcomes, sink, anomalies.counts, detail)
-        {
+        if !violates_guarantee(setup, &mut outcome.record_outcomes, sink, counts, detail) {
             continue;
         }
         if other_delays.is_none() && !setup.record.skips_repetitions {
@@ -339,32 +338,29 @@ fn compare_rows(
             let fork = Fork { at: Instant::ZERO, n: 1 };
             other_delays = Some(run_without_faults(setup, Some(fork), outcome));
         }
-        // If other delays alone violate the guarantee, the faults cannot be blamed.
-        let depends_on_timing = match &other_delays {
-            Some(other) if is_comparable(other) => {
-                let counts = Anomalies::between(expected, &other.rows[index]).counts;
-                violates_guarantee(setup, &mut RecordOutcomes::default(), sink, counts, None)
+        if let Some(other) = other_delays.as_ref().filter(|other| is_comparable(other)) {
+            let delayed = Anomalies::between(expected, &other.rows[index]).counts;
+            if violates_guarantee(setup, &mut RecordOutcomes::default(), sink, delayed, None) {
+                // Name the `key` setting of the sink, or that of its emitter if the scenario does
+                // not declare the sink.
+                let is_declared = scenario.topology.components.contains_key(&*sink.name);
+                let owner = if is_declared { sink } else { emitter };
+                let key = Name(format!("topology.components.{}.key", owner.name));
+                let why = Why::TimingDecides { sink: component_name(sink), key };
+                outcome.findings.evidence.add(UnstableSink {
+                    sink: component_name(sink),
+                    loses_rows: delayed.missing > 0,
+                    reason: InconclusiveReason::undecided(why),
+                });
             }
-            _ => false,
-        };
-        if depends_on_timing {
-            // Name the `key` setting of the sink, or that of its emitter if the scenario does not
-            // declare the sink.
-            let is_declared = scenario.topology.components.contains_key(&*sink.name);
-            let owner = if is_declared { sink } else { emitter };
-            let key = Name(format!("topology.components.{}.key", owner.name));
-            let why = Why::TimingDecides { sink: component_name(sink), key };
-            outcome.findings.mark_inconclusive(Cause::Undecided, why);
-            continue;
         }
         let sink = component_name(sink);
         let [missing, extra] = anomalies.example;
-        let finding =
-            Finding::RowAnomalies { sink, lost, changed, repeated, missing, extra, cause };
-        violations.push(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
+        let finding = Finding::RowAnomalies { sink, counts, missing, extra, cause };
+        outcome.report(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
     }
     outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
-    Ok(violations)
+    Ok(())
 }
 
 /// Returns the component that has caused anomalies in the rows of a sink, and how.

@@ -122,7 +122,8 @@ pub enum Invariant {
     NoPanic,
     /// in the end, the table of a sink has the rows that its scenario expects
     ExpectedRows,
-    /// a jar or a job with subprocesses must end with the rows that it has without faults
+    /// a jar, an application or a job with subprocesses must end with the rows that it has without
+    /// faults
     SameRows,
     /// even on a correct engine, the job's design must not lose, alter or repeat data unless that
     /// is allowed

@@ -9,6 +9,9 @@ impl Violation {
     /// Returns the invariant and the place. If no component is at fault, the place is the role of
     /// the responsible processes, or `cluster`.
     pub fn signature(&self) -> Signature {
+        if let Finding::Application { place, what } = &self.finding {
+            return Signature { invariant: what.name.to_string(), component: place.0.clone() };
+        }
         let component = place(&self.subject, &self.finding);
         Signature { invariant: self.invariant().name().to_string(), component }
     }

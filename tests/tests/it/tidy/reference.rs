@@ -24,8 +24,6 @@ use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_tests::sources::{root, tree};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped};
-use stormglass_verdict::decision::Reported;
-use stormglass_verdict::excuse::ExcuseTable;
 use stormglass_verdict::finding::Invariant;
 
 use self::markdown::{code, escaped, table};
@@ -81,11 +79,7 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "verdicts" => glossary("verdict", Verdict::NAMES, Verdict::DOCS)?,
         "invariants" => glossary("invariant", Invariant::NAMES, Invariant::DOCS)?,
         "inconclusive-reasons" => reasons("Why", Why::NAMES)?,
-        "excuses" => excuses(EXCUSES),
-        #[cfg(feature = "kafka")]
-        "application-excuses" => excuses(stormglass_applications::checker::excuses::EXCUSES),
-        #[cfg(not(feature = "kafka"))]
-        "application-excuses" => old.into(),
+        "excuses" => excuses(),
         "warning-classes" => glossary("class", WarningClass::NAMES, WarningClass::DOCS)?,
         "serious-warnings" => serious_warnings(),
         "checks" => glossary("check", CheckKind::NAMES, CheckKind::DOCS)?,
@@ -145,8 +139,8 @@ fn reasons(name: &str, names: &[&str]) -> Result<String, String> {
     glossary("reason", names, &Vec::from_iter(docs.iter().map(String::as_str)))
 }
 
-fn excuses<V: Reported>(excuses: ExcuseTable<V>) -> String {
-    let rows = excuses.iter().map(|excuse| {
+fn excuses() -> String {
+    let rows = EXCUSES.iter().map(|excuse| {
         let names = Vec::from_iter(excuse.covers.iter().map(|invariant| code(invariant.name())));
         let covers = if excuse.covers == Invariant::ALL { "all".into() } else { names.join(", ") };
         [code(excuse.name), covers, excuse.effect.name().into(), escaped(excuse.rule)]

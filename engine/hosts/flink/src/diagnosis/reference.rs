@@ -154,10 +154,10 @@ fn expiring_rows(host: &ClusterHost, reference: &Reference) -> Option<Vec<Diagno
     };
     for (index, sink) in baseline.job().graph.sinks.iter().enumerate() {
         let volatile = reference.results.volatile_parts(reference.shifted(host)?, index);
-        let (difference, _) =
-            expired.table(index, &volatile).difference_from(&unexpired.table(index, &volatile));
+        let difference =
+            expired.table(index, &volatile).anomalies(&unexpired.table(index, &volatile));
         if !difference.is_empty() {
-            findings.push(expires(&sink.name, format!("rows after the outage: {difference}")));
+            findings.push(expires(&sink.name, format!("{difference} after the outage")));
         }
     }
     Some(findings)

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use stormglass_jvm::row_parts::{self, Parts, from_text};
-use stormglass_runner::difference::{RowDifference, add_up, count_rows, subtract};
+use stormglass_runner::difference::{AnomalyCounts, RowDifference, add_up, count_rows, subtract};
 
 use crate::protocol::{HostFailure, HostedRow, WrittenFile};
 use crate::session::Session;
@@ -27,26 +27,29 @@ impl Bag {
         self.0.iter().flat_map(|(text, copies)| (0..*copies).map(move |_| text))
     }
 
-    /// Compares the lines of files or tables, which have no retractions.
     pub(super) fn compare<'a>(&'a self, expected: &'a Bag) -> RowDifference<&'a String> {
-        RowDifference::between(expected.copies(), self.copies(), |text| *text)
+        let mut difference = RowDifference::default();
+        for (text, copies) in &expected.0 {
+            difference.add(text, *copies, *self.0.get(text).unwrap_or(&0));
+        }
+        for (text, copies) in self.0.iter().filter(|(text, _)| !expected.0.contains_key(*text)) {
+            difference.add(text, 0, *copies);
+        }
+        difference
     }
 
-    /// Summarises the missing and extra strings. Also returns the first of them, each with its
-    /// number of extra (positive) or missing (negative) copies.
-    pub(super) fn difference_from(&self, expected: &Bag) -> (String, Vec<(String, i64)>) {
+    /// Counts the wrong rows. A text has no key, so a changed row can replace any missing one.
+    pub(super) fn anomalies(&self, expected: &Bag) -> AnomalyCounts {
+        self.compare(expected).counts(expected.size() as u64, |_| ())
+    }
+
+    /// Returns the first missing and extra strings, each with its number of extra (positive) or
+    /// missing (negative) copies.
+    pub(super) fn examples(&self, expected: &Bag) -> Vec<(String, i64)> {
         const MAX_TEXTS: usize = 50;
-        let (mut counts, mut rows) = (Vec::new(), Vec::new());
-        let surplus = subtract(&self.0, &expected.0);
-        for (word, sign) in [("missing", -1), ("too many", 1)] {
-            let texts = surplus.iter().filter(|(_, copies)| copies.signum() == sign);
-            let total: i64 = texts.clone().map(|(_, copies)| copies.abs()).sum();
-            if total > 0 {
-                counts.push(format!("{total} {word}"));
-            }
-            rows.extend(texts.take(MAX_TEXTS).map(|(text, copies)| (text.clone(), *copies)));
-        }
-        (counts.join(" and "), rows)
+        let surplus = subtract(&self.0, &expected.0).into_iter();
+        let (missing, extra): (Vec<_>, Vec<_>) = surplus.partition(|(_, copies)| *copies < 0);
+        missing.into_iter().take(MAX_TEXTS).chain(extra.into_iter().take(MAX_TEXTS)).collect()
     }
 }
 
@@ -193,10 +196,8 @@ mod tests {
     #[test]
     fn a_difference_counts_copies() {
         let (found, expected) = (Bag::from_iter(["a", "a", "a"]), Bag::from_iter(["a", "b"]));
-        assert_eq!(
-            found.difference_from(&expected),
-            ("1 missing and 2 too many".into(), vec![("b".into(), -1), ("a".into(), 2)])
-        );
+        assert_eq!(found.anomalies(&expected).to_string(), "1 missing row and 2 repeated rows");
+        assert_eq!(found.examples(&expected), [("b".into(), -1), ("a".into(), 2)]);
     }
 
     #[test]

@@ -88,7 +88,9 @@ impl SinkComparison<'_> {
                 continue;
             }
             let root_cause = match self.lines(&self.found.files).zip(self.lines(&files)) {
-                Some((found, expected)) => self.wrong_output(cause, &found, &expected),
+                Some((found, expected)) => {
+                    self.wrong_output(cause, found.anomalies(&expected), [&found, &expected])
+                }
                 None => {
                     let effect = "One of its files is no longer text".into();
                     self.graph.root_cause(self.operator(), cause, effect)

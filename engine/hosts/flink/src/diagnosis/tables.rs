@@ -82,7 +82,8 @@ impl SinkComparison<'_> {
             }
             Some(shadow) if found == shadow => {
                 let cause = "its table depends on the order of rows and checkpoints".into();
-                Diagnosis::Continues { sink: sink(), cause, has_expired: false }
+                let counts = found.anomalies(&baseline);
+                Diagnosis::Continues { sink: sink(), counts, cause, has_expired: false }
             }
             Some(shadow) if shadow == baseline || shadow.size() != found.size() => {
                 // Record order does not explain the difference from the shadow's table.
@@ -100,7 +101,7 @@ impl SinkComparison<'_> {
                 "the table of {} differs from the fault-free run, because of record order or a \
                  restore: {}",
                 sink(),
-                found.difference_from(&baseline).0
+                found.anomalies(&baseline)
             )),
         });
         findings
@@ -109,7 +110,7 @@ impl SinkComparison<'_> {
     /// Counts the missing, changed and duplicated rows, and names their likely cause.
     fn table_anomalies(&self, found: &Bag, expected: &Bag) -> Diagnosis {
         let rows = found.compare(expected);
-        let counts = rows.counts(expected.size() as u64, |_| ());
+        let counts = found.anomalies(expected);
         let missing = counts.missing;
         let has_replaced_rows = !rows.missing.is_empty() && !rows.unexpected.is_empty();
         let repeats_requests = self.has_stub() && !has_replaced_rows;
@@ -131,6 +132,6 @@ impl SinkComparison<'_> {
             }
             false => "a restore repeats its writes; upsert whole rows by primary key",
         };
-        self.anomalies(counts, self.wrong_output(cause.into(), found, expected))
+        self.anomalies(counts, self.wrong_output(cause.into(), counts, [found, expected]))
     }
 }

@@ -69,7 +69,8 @@ fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
             let reason = format!("the jobs also differ when each runs alone{dropped}");
             findings.push(uncompared(&sink.name, &reason));
         } else {
-            let (difference, rows) = found.difference_from(&expected);
+            let difference = found.anomalies(&expected);
+            let rows = found.examples(&expected);
             let seen = match &resets[..] {
                 [] => {
                     "its rows differ only if the new job starts from the old job's savepoint".into()

@@ -13,7 +13,6 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
-use stormglass_verdict::decision::Reported;
 use stormglass_verdict::finding::{Finding, Violation};
 
 use crate::files::{self, Files};

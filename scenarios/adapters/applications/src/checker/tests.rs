@@ -66,6 +66,7 @@ fn run(rows: &str, repeated: u64) -> ApplicationOutcome {
         has_whole_keys: false,
         missing_topics: BTreeSet::new(),
         taken_settings: BTreeSet::new(),
+        ignored_refusals: BTreeMap::new(),
         points: BTreeSet::new(),
         trace: None,
     }
@@ -147,11 +148,41 @@ fn an_allowed_change_does_not_hide_the_loss_of_another_key() {
 }
 
 #[test]
+fn a_finding_counts_as_its_record_outcomes_do_and_survives_a_case_file() {
+    let reference = allowing(Guarantee::ExactlyOnce, COPY, "changed-rows");
+    let checked = reference.check(run("a:z,1", 1));
+    let (_, rows) = checked.findings.violations[0].finding.wrong_rows().unwrap();
+    assert_eq!(rows.missing, 1);
+    assert_eq!(checked.record_outcomes.count(OutcomeRule::MissingRows), 1);
+    let saved = serde_json::to_value(&checked).unwrap();
+    let read: super::CheckedRun = serde_json::from_value(saved.clone()).unwrap();
+    assert_eq!(read.findings.violations, checked.findings.violations);
+    assert_eq!(serde_json::to_value(&read).unwrap(), saved);
+    let mut earlier = saved;
+    earlier["excuses"] = ["clock-drift"].into();
+    let read: super::CheckedRun = serde_json::from_value(earlier).unwrap();
+    assert_eq!(read.findings.excuse_names(), ["differs-without-faults".to_string()].into());
+}
+
+#[test]
+fn records_that_the_producer_refuses_in_each_run_are_lost() {
+    let verdict_with = |entry| {
+        let mut reference = allowing(Guarantee::AtLeastOnce, COPY, entry);
+        reference.run.ignored_refusals.insert("out".into(), 2);
+        verdict(&reference, COPY[0], 0)
+    };
+    assert_eq!(verdict_with("missing-rows:out=1"), "ignored-write-error");
+    assert_eq!(verdict_with("missing-rows:out=2"), "passed");
+}
+
+#[test]
 fn allowed_rows_are_reported_and_do_not_end_a_run_earlier() {
     let reference = allowing(Guarantee::ExactlyOnce, COPY, "missing-rows");
     assert_eq!(reference.standing(&run("a:x,1", 0)), Standing::Different);
-    let allowed = reference.check(run("a:x,1", 0)).allowed;
-    assert_eq!(allowed, [("out".to_string(), OutcomeRule::MissingRows, 1)]);
+    let checked = reference.check(run("a:x,1", 0));
+    let allowed =
+        Vec::from_iter(checked.allowed().map(|rows| (&*rows.place, rows.rule, rows.count)));
+    assert_eq!(allowed, [("out", OutcomeRule::MissingRows, 1)]);
 }
 
 #[test]
@@ -200,7 +231,7 @@ fn rows_that_depend_on_timing_are_inconclusive() {
     let reference = learn(Guarantee::AtLeastOnce, ["a:1", "a:1", "a:2", "a:1"]);
     let inconclusive =
         InconclusiveKind::DependsOnTiming("out".into(), Parts::from(["value".into()]));
-    assert_eq!(reference.check(run("a:1", 0)).inconclusive, Some(inconclusive));
+    assert_eq!(reference.check(run("a:1", 0)).inconclusive(), Some(&inconclusive));
 }
 
 #[test]
@@ -316,7 +347,7 @@ fn a_dead_letter_excuses_only_its_own_record() {
             event,
         });
         outcome.sinks.insert("dead".into(), run(letters, 0).rows("out").to_vec());
-        reference.check(outcome).finding.is_some()
+        reference.check(outcome).finding().is_some()
     };
     assert!(!has_failed("a:x b:y", "c:lost"));
     assert!(has_failed("a:x b:y", "b:lost") && has_failed("a:x", "c:lost"));
@@ -343,7 +374,7 @@ fn a_record_is_processed_when_the_row_with_its_key_is_written() {
         learn(Guarantee::ExactlyOnce, ["a:x b:y", "a:x b:y", "a:x b:y", "a:x a:x b:y b:y"]);
     reference.link(run("a:1 b:2", 0).rows("out"));
     let checked = reference.check(crashed);
-    let (position, entry) = checked.finding.unwrap().sink.unwrap().record.unwrap();
+    let (position, entry) = checked.finding().unwrap().clone().sink.unwrap().record.unwrap();
     assert_eq!((position, entry.effects), (place(1), vec![at(2), at(11)]));
     assert_eq!(checked.measurements.latency.unwrap().p99, Span::secs(9));
 }

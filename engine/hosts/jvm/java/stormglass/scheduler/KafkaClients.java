@@ -31,6 +31,7 @@ final class KafkaClients {
             return null;
         });
         installLog(patches);
+        ProducerRefusals.install(patches);
     }
 
     /** Gives the shared libraries a no-op logger, patched so that it still prints errors. */
