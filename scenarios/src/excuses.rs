@@ -38,6 +38,7 @@ pub static EXCUSES: ExcuseTable = &[
     &comparison::RECORDS_PENDING,
     &comparison::DEAD_LETTERS,
     &comparison::ORDER_OR_TIME,
+    &comparison::ONLY_COUNTED,
     &comparison::DIFFERS_WITHOUT_FAULTS,
     &general::NOT_REPEATABLE,
     &general::NOT_SIMULATED,

@@ -390,12 +390,27 @@ fn medium_tuples_that_fail_for_good_are_lost() {
 fn medium_an_untracked_tuple_on_which_a_bolt_raises_is_lost_unless_it_is_acked_later() {
     let raises = "send('error', msg='KeyError') if values[1] % 10 == 0 else emit(*values)";
     let retries = format!("{raises}\nheld.append(id)\nif n % 25 == 0: ack(*held); held.clear()");
-    for (bolt, code, text) in [(raises, 1, "5 tuples lost in work"), (&retries, 0, "none lost")] {
+    let goes_on = "values[1] % 10 or send('error', msg='used a default'); emit(*values)";
+    for (bolt, code, text) in [
+        (raises, 1, "5 tuples lost in work"),
+        (&retries, 0, "none lost"),
+        (goes_on, 0, "none lost"),
+    ] {
         let Some(folder) = job("raised", ["n > 50 or emit(n % 3, n)", "None"], bolt) else {
             return;
         };
         assert_says(&folder.shell("stormglass run job.yaml --set fault=[]"), code, text);
     }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_failed_tuples_do_not_hide_what_a_crash_loses() {
+    let bolt = format!("if values[1] % 10 == 0: send('fail', id=id)\nelse: {COUNT}");
+    let Some(folder) = job("masked", [RELIABLE[0], "None"], &bolt) else { return };
+    let output = folder.shell(&format!("stormglass run job.yaml {CRASH} --json"));
+    assert_says(&output, 1, r#""invariant": "same-rows""#);
+    assert_says(&output, 1, "tuples lost in numbers");
 }
 
 /// Sends 400 tuples whose second value is the attempt, and sends a failed one again.

@@ -27,6 +27,8 @@ pub enum OutcomeRule {
     NotNull,
     /// A bolt fails a tuple, and no spout replays it.
     FailedTuples,
+    /// Even without faults, the producer of a Java application refuses a record as too large.
+    RefusedRecords,
     /// A queue removes a record that the job has not acknowledged.
     DeadLetters,
     /// A record's state update is lost with its worker, because recovery does not restore it.
@@ -77,9 +79,11 @@ impl OutcomeRule {
     /// Returns the noun for the items that the rule counts.
     pub const fn unit(self) -> &'static str {
         match self {
-            Self::ParseErrors | Self::DeadLetters | Self::DestroyedCheckpoint | Self::Retention => {
-                "record"
-            }
+            Self::ParseErrors
+            | Self::RefusedRecords
+            | Self::DeadLetters
+            | Self::DestroyedCheckpoint
+            | Self::Retention => "record",
             Self::WrappedSums => "sum",
             Self::FailedTuples => "tuple",
             Self::LostState => "effect",

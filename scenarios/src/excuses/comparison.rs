@@ -41,6 +41,11 @@ pub struct DeadLetters {
 #[derive(Debug, PartialEq, Eq)]
 pub struct SameWithoutRestores(pub Name);
 
+/// What this sink writes legally depends on order or time, and it has written as many rows as it
+/// must.
+#[derive(Debug, PartialEq, Eq)]
+pub struct SameRowCount(pub Name);
+
 /// A sink is also wrong in a second run without faults, which has other delays or another clock.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnstableSink {
@@ -123,16 +128,28 @@ pub(super) const ORDER_OR_TIME: Excuse = Excuse {
     }),
 };
 
+pub(super) const ONLY_COUNTED: Excuse = Excuse {
+    name: "only-counted",
+    covers: &[Invariant::SameRows],
+    rule: "If the writes of a jar's sink depend on order or time, no replay gives its table. It \
+           must have as many rows as without faults, or one for each row that it has received.",
+    effect: Effect::Permitted(|violation, findings| {
+        let Some((sink, _)) = violation.finding.wrong_rows() else { return false };
+        findings.evidence.contains(&SameRowCount(sink.clone()))
+    }),
+};
+
 pub(super) const DIFFERS_WITHOUT_FAULTS: Excuse = Excuse {
     name: "differs-without-faults",
     covers: &[Invariant::SameRows],
     rule: "Rows can depend on the delays of messages, or on the real clock. The same sink must \
-           differ in a second run without faults. A mere loss needs a loss in that run.",
+           differ in a second run without faults. A loss without changed rows needs a loss there.",
     effect: Effect::Inconclusive(|violation, findings| {
         let (sink, rows) = violation.finding.wrong_rows()?;
         let mut all = findings.evidence.all::<UnstableSink>();
         let unstable = all.find(|unstable| unstable.sink == *sink)?;
-        (rows.has_surplus() || unstable.loses_rows).then(|| unstable.reason.clone())
+        (rows.changed > 0 || rows.missing == 0 || unstable.loses_rows)
+            .then(|| unstable.reason.clone())
     }),
 };
 

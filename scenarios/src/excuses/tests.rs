@@ -24,8 +24,8 @@ use stormglass_verdict::report::Findings;
 
 use super::EXCUSES;
 use super::comparison::{
-    DeadLetters, ExactState, Ignored, PendingRecords, SameWithoutRestores, UnknownRepeats,
-    UnstableSink,
+    DeadLetters, ExactState, Ignored, PendingRecords, SameRowCount, SameWithoutRestores,
+    UnknownRepeats, UnstableSink,
 };
 use super::damage::DamagedService;
 use super::general::{Allowed, NotSimulated, OutsideModel};
@@ -247,6 +247,11 @@ fn example(excuse: &str) -> Example {
                 bugs: vec![wrong_rows("other", 1, 1), violation(diverged)],
             }
         }
+        "only-counted" => Example {
+            cause: with_fact(SameRowCount(name("out"))),
+            explained: wrong_rows("out", 0, 1),
+            bugs: vec![wrong_rows("other", 0, 1), loss()],
+        },
         "differs-without-faults" => Example {
             cause: with_fact(UnstableSink { sink: name("out"), loses_rows: false, reason }),
             explained: wrong_rows("out", 1, 1),

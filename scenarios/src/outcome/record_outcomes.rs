@@ -2,7 +2,7 @@
 //! pending, or lost, altered or duplicated. Every loss, change and duplicate is attributed to a
 //! named rule, such as a parse error or retention.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use stormglass_format::allowance::Allowance;
 pub use stormglass_format::allowance::OutcomeRule;
 use stormglass_format::budget::LossProof;
@@ -14,7 +14,7 @@ use stormglass_sim::units::Names;
 pub const NO_ACKERS: &str = "without ackers (`topology.acker.executors: 0`), no tuple is replayed";
 
 /// The outcomes of a run's input records.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordOutcomes {
     /// The totals; `None` before the last deployment, or if a restart has skipped records.
     pub records: Option<RecordAccount>,
@@ -25,7 +25,7 @@ pub struct RecordOutcomes {
 }
 
 /// Input records by outcome. Once the job has finished, the four outcomes must add up to `total`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordAccount {
     /// All input records.
     pub total: u64,
@@ -40,7 +40,7 @@ pub struct RecordAccount {
 }
 
 /// The effect of one rule at one place.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordOutcome {
     /// The cause, such as a parse error or retention.
     pub rule: OutcomeRule,

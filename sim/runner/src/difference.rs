@@ -24,6 +24,7 @@ pub struct RowDifference<Row> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AnomalyCounts {
     /// Number of expected rows; the base for limits that are given as a percentage.
+    #[serde(skip)]
     pub expected: u64,
     /// Number of expected rows that are absent, and not replaced by a changed row.
     pub missing: u64,

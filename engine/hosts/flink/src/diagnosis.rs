@@ -63,11 +63,16 @@ pub enum Diagnosis {
         /// Whether the cause is state that has expired in an outage of this run.
         has_expired: bool,
     },
-    /// The same, but each key also has the last row of the reference run.
-    SameLastRows {
+    /// The same, but the difference leaves nothing unchecked. `text` says why.
+    Reordered {
         sink: String,
         counts: AnomalyCounts,
-        cause: String,
+        text: String,
+    },
+    /// A sink's table differs, and no replay can say how it should be. Its size is right.
+    OnlyCounted {
+        sink: String,
+        counts: AnomalyCounts,
     },
     /// State expires in an outage, and that changes a sink's rows or fails the job.
     Expires {
@@ -541,7 +546,10 @@ impl SinkComparison<'_> {
                  state. {effect}"
             ))
         } else if self.has_same_final_table(actual, baseline) {
-            Diagnosis::SameLastRows { sink: self.name().into(), counts, cause }
+            let text = format!(
+                "only the last row of each key matches the fault-free run, because {cause}"
+            );
+            Diagnosis::Reordered { sink: self.name().into(), counts, text }
         } else if with_watermarks.is_some_and(|outcomes| {
             outcomes[first_differing].output() == baseline[first_differing].output()
         }) {
@@ -579,6 +587,7 @@ impl SinkComparison<'_> {
         let received_rows = Bag::from_iter(self.found.rows(self.sink).map(|row| &row.value));
         let (is_verbatim, has_line_per_row) =
             (baseline == baseline_rows, baseline.size() == baseline_rows.size());
+        let counts = found.anomalies(&baseline);
         let expected_lines = match self.lines_of_shadow(evidence) {
             _ if is_verbatim => received_rows,
             Some(shadow) => shadow,
@@ -589,8 +598,8 @@ impl SinkComparison<'_> {
             None => received_rows,
         };
         if found == expected_lines {
-            let text = "its files depend on order or time, but no restore changed them";
-            return vec![self.remark(text.into())];
+            let text = "its files depend on order or time, but no restore changed them".into();
+            return vec![Diagnosis::Reordered { sink: self.name().into(), counts, text }];
         }
         let rows = found.compare(&expected_lines);
         let (lacking, unexpected) = (rows.missing.len() as u64, rows.unexpected.len() as u64);

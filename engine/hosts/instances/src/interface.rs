@@ -79,12 +79,8 @@ pub enum InstanceEvent {
     },
     /// A Kafka client has applied one of the [`Launch::settings`].
     TookSetting(String),
-    /// The number of a topic's records that producers have refused so far, without a callback or a
-    /// reader of the result.
-    IgnoredRefusals {
-        topic: String,
-        records: u64,
-    },
+    /// A Java producer has refused a record for this topic as too large.
+    RefusedRecord(String),
 }
 
 /// The instances of one run. Dropping them kills them.

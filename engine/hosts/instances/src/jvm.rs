@@ -195,9 +195,7 @@ fn parse(line: &str) -> Option<Line> {
             path: text(path)?,
             fault: fault.parse().ok(),
         },
-        ["refusals", topic, records] => {
-            InstanceEvent::IgnoredRefusals { topic: text(topic)?, records: records.parse().ok()? }
-        }
+        ["refused", topic] => InstanceEvent::RefusedRecord(text(topic)?),
         ["setting", name] => InstanceEvent::TookSetting(text(name)?),
         _ => return None,
     };

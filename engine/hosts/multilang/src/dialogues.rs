@@ -47,7 +47,7 @@ pub(crate) enum Fact {
     /// An emission for which a real Storm would have ended the worker.
     Defect(String),
     Unanchored(Arc<Vec<Value>>),
-    /// A bolt has reported an error for a tuple that no acker tracks, and has not acked or failed it.
+    /// A bolt has answered a tuple that no acker tracks with nothing but an error.
     Raised {
         id: u64,
         root: Root,

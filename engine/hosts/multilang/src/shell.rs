@@ -62,7 +62,8 @@ struct Shell {
     tasks: Vec<Option<TaskId>>,
     /// Set by the first error. The subprocess gets no request after it.
     error: Option<ComponentError>,
-    /// Whether the subprocess has answered the last request with Storm's command `error`.
+    /// Whether the subprocess has answered the last request with Storm's command `error`, and has
+    /// emitted nothing.
     has_raised: bool,
 }
 
@@ -125,12 +126,14 @@ impl Shell {
         mut handle: impl FnMut(&Answer, Option<Routed>, &mut dyn TaskHost) -> Result<(), String>,
     ) -> Outcome {
         self.error.clone().map_or(Ok(()), Err)?;
-        self.has_raised = false;
+        let mut has_error = false;
+        let mut has_emitted = false;
         let mut next = Some(request);
         while let Some(request) = next.take() {
             let exchange = self.subprocess.ask(request);
             report(host, Fact::Exchange(Arc::clone(&exchange)));
-            self.has_raised |= exchange.logs.iter().any(|text| text.starts_with(ERROR_PREFIX));
+            has_error |= exchange.logs.iter().any(|text| text.starts_with(ERROR_PREFIX));
+            has_emitted |= exchange.answers.iter().any(|answer| matches!(answer, Answer::Emit(_)));
             for answer in &exchange.answers {
                 let handled = match answer {
                     Answer::Broken(failure) => {
@@ -147,6 +150,7 @@ impl Shell {
                 handled.map_err(|why| self.error.insert(ComponentError(why)).clone())?;
             }
         }
+        self.has_raised = has_error && !has_emitted;
         Ok(())
     }
 

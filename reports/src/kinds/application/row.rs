@@ -54,7 +54,7 @@ impl ApplicationReport<'_> {
             all.add(&signature.invariant, Level::Supporting, "", Ok(()));
             all.mark_violated(&match (&finding.sink, finding.invariant()) {
                 (Some(sink), _) => format!("sink:{}", sink.name),
-                (None, _) if let Cause::IgnoredRefusals { topic, .. } = &finding.cause => {
+                (None, _) if let Cause::RefusedRecords { topic, .. } = &finding.cause => {
                     format!("sink:{topic}")
                 }
                 (None, Invariant::Progress) => "progress".into(),

@@ -104,7 +104,7 @@ pub(super) fn finding(finding: &ApplicationFinding) -> String {
                 "the application drops out of its group while it works".into()
             }
             Cause::FailedTuples { records } => format!("{} given up", were(*records, "record")),
-            Cause::IgnoredRefusals { topic, records } => {
+            Cause::RefusedRecords { topic, records } => {
                 format!("{} never written to `{topic}`", were(*records, "record"))
             }
             Cause::StuckInstance { .. } => "an instance runs, but has stopped working".into(),
@@ -203,11 +203,10 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
             "check the result of each send before the commit, which `flush` does not; after an \
              abort, seek back to the committed offsets",
         ),
-        Cause::IgnoredRefusals { .. } => (
-            "even without faults, `send` refuses records, as it does above `max.request.size`, and \
-             the application ignores its result"
-                .into(),
-            "give `send` a callback, or read its result; `--allow missing-rows` accepts the loss",
+        Cause::RefusedRecords { .. } => (
+            "even without faults, the producer refuses them as too large".into(),
+            "raise `max.request.size`; if the application sets them aside or sends them in parts, \
+             add `--allow refused-records`",
         ),
         Cause::IgnoredTransactionTimeout => (
             "probably the application went on after a transaction had timed out, without the rows \

@@ -306,7 +306,7 @@ fn bugs_on_the_jvm_are_found_and_named() {
 
 #[test]
 #[ignore = "slow: minutes"]
-fn records_that_the_producer_refuses_unnoticed_are_lost() {
+fn records_that_the_producer_refuses_are_lost() {
     let Some(project) = Project::new("kafka-refused", 20) else { return };
     for release in RELEASES {
         let run = |options, ways| {
@@ -314,9 +314,9 @@ fn records_that_the_producer_refuses_unnoticed_are_lost() {
         };
         assert_says(&run("", "plain large unawaited"), 1, "3 records were never written to `out`");
         assert_says(
-            &run("--allow missing-rows:out=3", "plain large unawaited"),
+            &run("--allow refused-records:out=3", "plain large unawaited"),
             0,
-            "3 missing-rows",
+            "3 refused-records",
         );
         assert_says(&run("", "plain unawaited"), 0, "passed");
     }

@@ -34,7 +34,7 @@ fn warnings_of_value(test: &str, value: &str, from: &str) -> String {
         format!(r#"{{"id":{id},"code":"x{id}","body":"{{\"a\":1}}","note":"n","amount":1}}"#) + "\n"
     };
     folder.write("t.jsonl", &String::from_iter((1..=8).map(line)));
-    warnings(&folder, "run job.sql --input t=t.jsonl")
+    warnings(&folder, "run job.sql --input t=t.jsonl --allow overflow")
 }
 
 #[test]

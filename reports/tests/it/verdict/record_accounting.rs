@@ -116,18 +116,38 @@ fn a_number_that_does_not_fit_its_type_is_a_hazard_if_the_result_needs_it() {
         ("DECIMAL(38,36)", "DOUBLE", &totals.replace("GROUP", "WHERE k = 1 GROUP"), "38 digits"),
         ("INT", "INT", &format!("SELECT k, b FROM ({narrowed})"), "does not fit TINYINT"),
         ("INT", "INT", "SELECT k, square FROM t", "70000 * 70000 does not fit INT"),
-        ("INT", "INT", "SELECT k, v FROM t WHERE k * k > 2000000000", "1 row altered in o"),
+        ("INT", "INT", "SELECT k, v FROM t WHERE k * k > 2e9 OR v = 60", "1 row altered in o"),
+        ("INT", "ARRAY<TINYINT>", "SELECT k, CAST(ARRAY[v] AS ARRAY<TINYINT>) FROM t", "300 does"),
+        ("INT", "MAP<INT, DECIMAL(2, 0)>", "SELECT k, MAP[k, v] FROM t", "1 row altered in o"),
+        ("INT", "INT", "SELECT k, TRY_CAST(v AS TINYINT) FROM t", "300 does not fit TINYINT"),
+        ("INT", "INT", "SELECT 1, SUM(k * k) FROM t", "1 row altered in o"),
+        ("INT", "BIGINT", "SELECT k * k, COUNT(*) FROM t GROUP BY k * k", "1 row altered in o"),
+        ("INT", "INT", "SELECT k, IF(RAND() < 2, k * k, 0) FROM t", "1 row altered in o"),
     ] {
         let folder = with_numbers("overflow", source_type, sink_type, query);
         assert_says(&folder.shell(&run), 1, text);
         let allowed = format!("{run} --allow overflow,wrapped-sums,sum-after-overflow");
         assert_says(&folder.shell(&allowed), 0, "altered");
     }
+    let huge = with_numbers("huge", "DECIMAL(38,0)", "DOUBLE", all);
+    huge.write("t.jsonl", r#"{"k":1,"v":1e40}"#);
+    assert_says(&huge.shell(&run), 1, "`v` does not fit DECIMAL(38, 0)");
+    let unread = with_numbers("unread", "DECIMAL(4,2)", "INT", "SELECT k, k FROM t");
+    assert_says(&unread.shell(&run), 0, "none lost");
+    let keyed = with_numbers("keyed", "DECIMAL(4,2)", "DOUBLE", all);
+    let with_key = "'key.format' = 'json', 'key.fields' = 'k', 'format'";
+    keyed.write("job.sql", &keyed.read("job.sql").replace("'format'", with_key));
+    assert_says(&keyed.shell(&run), 64, "`v` does not fit DECIMAL(4, 2)");
+    let shares = with_numbers("shares", "INT", "INT", "SELECT 1, SUM(k * k) FROM t");
+    assert_says(&shares.shell(&format!("{run} --allow overflow=50%")), 1, "maximum is 0");
     for query in [
         all,
         guarded,
         &format!("SELECT k, b FROM ({narrowed}) WHERE v < 128"),
         "SELECT k, CAST(k AS BIGINT) * k FROM t",
+        "SELECT k, v FROM t WHERE k * k <> 7",
+        "SELECT k, CAST(v AS TINYINT) FROM t WHERE CAST(v AS TINYINT) = v",
+        "SELECT k, CAST(COALESCE(CAST(v AS DECIMAL(2, 0)), 99) AS INT) FROM t",
         "SELECT k, TRY_CAST(v AS DECIMAL(2, 0)) FROM t",
     ] {
         assert_says(&with_numbers("fitting", "INT", "BIGINT", query).shell(&run), 0, "none lost");

@@ -59,8 +59,8 @@ pub enum Cause {
     IgnoredWriteError {
         topic: String,
     },
-    /// The producer has refused records before it sent them, and the application has not looked.
-    IgnoredRefusals {
+    /// Even without faults, the producer refuses records as too large.
+    RefusedRecords {
         topic: String,
         records: u64,
     },
@@ -117,9 +117,8 @@ impl Cause {
             Cause::AbortedInputProcessed => "aborted-input-processed",
             Cause::LeaderOnlyAcks { .. } => "leader-only-acks",
             Cause::SequenceReused => "sequence-reused",
-            Cause::IgnoredWriteError { .. } | Cause::IgnoredRefusals { .. } => {
-                "ignored-write-error"
-            }
+            Cause::IgnoredWriteError { .. } => "ignored-write-error",
+            Cause::RefusedRecords { .. } => "refused-records",
             Cause::IgnoredTransactionTimeout => "ignored-transaction-timeout",
             Cause::RetryWithoutIdempotence { .. } => "retry-without-idempotence",
             Cause::RebalanceLoop { .. } => "rebalance-loop",

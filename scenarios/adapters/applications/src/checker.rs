@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use stormglass_format::budget::Name;
 use stormglass_kafka_wire::events::BrokerEvent;
-use stormglass_runner::difference::{AnomalyCounts, RowDifference};
+use stormglass_runner::difference::RowDifference;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::excuses::EXCUSES;
@@ -339,17 +339,29 @@ impl Reference {
         checks
     }
 
-    /// Reports the records that a producer has refused without faults, unnoticed by the
-    /// application. The comparison cannot show those, because each run lacks them.
+    /// Reports the records that a producer refuses without faults. The comparison cannot show
+    /// those, because each run lacks them.
     fn check_refusals(&self, run: &ApplicationOutcome, checks: &mut Checks) {
-        for (topic, &records) in &self.run.ignored_refusals {
-            let expected = self.run.rows(topic).len() as u64 + records;
-            let counts = AnomalyCounts { expected, missing: records, ..AnomalyCounts::default() };
-            let outcomes = &mut checks.record_outcomes;
-            if !outcomes.check_rows(&self.allowed, topic, self.guarantee, counts, None).is_empty() {
-                checks.report(Cause::IgnoredRefusals { topic: topic.clone(), records }, run);
+        let refusals = self.run.refused_records.iter();
+        for (topic, &records) in refusals.filter(|(topic, _)| !self.ignored.contains(topic)) {
+            let lost = RecordOutcome {
+                among: self.run.rows(topic).len() as u64 + records,
+                accepted: self.permitted_loss(),
+                ..RecordOutcome::new(
+                    OutcomeRule::RefusedRecords,
+                    OutcomeEffect::Lost,
+                    topic,
+                    records,
+                )
+            };
+            if !checks.record_outcomes.add(&self.allowed, lost) {
+                checks.report(Cause::RefusedRecords { topic: topic.clone(), records }, run);
             }
         }
+    }
+
+    fn permitted_loss(&self) -> Option<Acceptance> {
+        (self.guarantee == Some(Guarantee::AtMostOnce)).then_some(Acceptance::Guarantee)
     }
 
     /// Reports the bugs of a topology, its pending records, and those that it has given up.
@@ -373,10 +385,9 @@ impl Reference {
             checks.findings.evidence.add(PendingRecords(reason));
         }
         let records = account.rejected;
-        let may_lose = self.guarantee == Some(Guarantee::AtMostOnce);
         let given_up = RecordOutcome {
             among: account.records(),
-            accepted: may_lose.then_some(Acceptance::Guarantee),
+            accepted: self.permitted_loss(),
             ..RecordOutcome::new(OutcomeRule::FailedTuples, OutcomeEffect::Lost, "spouts", records)
         };
         if !checks.record_outcomes.add(&self.allowed, given_up) {
@@ -470,8 +481,7 @@ impl Reference {
             let row = difference.missing.first().or(difference.repeated.first());
             let linked = self.links.get_key_value(name).zip(row);
             let record = linked.and_then(|(link, row)| Ledger::record_of(run, link, row));
-            let expected = self.rules[name].rows.len() as u64;
-            WrongSink { name: name.clone(), shape, guarantee, expected, difference, record }
+            WrongSink { name: name.clone(), shape, guarantee, difference, record }
         };
         let split = self.split_state.iter().map(|(sink, difference)| ApplicationFinding {
             cause: Cause::MissingRepartition,

@@ -139,8 +139,10 @@ pub struct Timing {
 /// # Errors
 /// If no application can meet its rule, or its limit is neither a count nor a share.
 pub fn check_allowance(entry: &str) -> Result<(), String> {
-    let can_occur =
-        |rule| OutcomeRule::OF_ROWS.contains(&rule) || rule == OutcomeRule::FailedTuples;
+    let can_occur = |rule| {
+        OutcomeRule::OF_ROWS.contains(&rule)
+            || matches!(rule, OutcomeRule::FailedTuples | OutcomeRule::RefusedRecords)
+    };
     match Allowance::parse(entry) {
         Some(allowance) if can_occur(allowance.rule) => {
             let help = "help: write =3 or =0.5%";
@@ -149,7 +151,7 @@ pub fn check_allowance(entry: &str) -> Result<(), String> {
         }
         _ => Err(format!(
             "`{entry}` cannot be allowed for a Kafka application or a Storm jar\nhelp: allow \
-             missing-rows, changed-rows, repeated-rows or failed-tuples"
+             missing-rows, changed-rows, repeated-rows, refused-records or failed-tuples"
         )),
     }
 }

@@ -172,10 +172,9 @@ pub struct ApplicationOutcome {
     pub missing_topics: BTreeSet<String>,
     /// The user's settings that a Kafka client has applied.
     pub taken_settings: BTreeSet<String>,
-    /// By topic, the records that a Java producer has refused at once, such as for their size. They
-    /// had no callback, and nobody has read their result.
+    /// By topic, the records that a Java producer has refused as too large, before it sent them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub ignored_refusals: BTreeMap<String, u64>,
+    pub refused_records: BTreeMap<String, u64>,
     /// The trigger points that the run has passed, on which faults can be injected.
     #[serde(skip)]
     pub points: BTreeSet<String>,

@@ -271,7 +271,7 @@ impl<'a> Run<'a> {
                 has_whole_keys: false,
                 missing_topics: BTreeSet::new(),
                 taken_settings: BTreeSet::new(),
-                ignored_refusals: BTreeMap::new(),
+                refused_records: BTreeMap::new(),
                 points: BTreeSet::new(),
                 trace: None,
             },
@@ -400,11 +400,8 @@ impl<'a> Run<'a> {
                 self.supervisor.on_exit(self, instance, status)
             }
             InstanceEvent::Printed { instance, line } => self.on_printed(instance, line),
-            InstanceEvent::IgnoredRefusals { topic, records: 0 } => {
-                self.record.ignored_refusals.remove(&topic);
-            }
-            InstanceEvent::IgnoredRefusals { topic, records } => {
-                self.record.ignored_refusals.insert(topic, records);
+            InstanceEvent::RefusedRecord(topic) => {
+                *self.record.refused_records.entry(topic).or_default() += 1;
             }
             InstanceEvent::TookSetting(name) => _ = self.record.taken_settings.insert(name),
         }

@@ -15,7 +15,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Operation, Scenario};
 use stormglass_runner::difference::AnomalyCounts;
-use stormglass_scenarios::excuses::comparison::SameWithoutRestores;
+use stormglass_scenarios::excuses::comparison::{SameRowCount, SameWithoutRestores};
 use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_scenarios::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradedState, Why};
@@ -187,15 +187,21 @@ fn apply(
         Diagnosis::Volatile { sink, parts } => {
             outcome.assume(Assumed::Volatile { sink, parts: Vec::from_iter(parts) });
         }
-        Diagnosis::SameLastRows { sink, counts, cause } => {
-            report_legal_rows(&sink, counts, &cause, outcome);
-            let text = format!(
-                "only the last row of each key matches the fault-free run, because {cause}"
-            );
+        Diagnosis::Reordered { sink, counts, text } => {
+            outcome.findings.evidence.add(SameWithoutRestores(Name(sink.clone())));
+            report_rows(&sink, counts, &text, outcome);
             apply(Diagnosis::Remark { sink, text }, setup, job, late, outcome);
         }
+        Diagnosis::OnlyCounted { sink, counts } => {
+            let reason = "its rows differ from the fault-free run, possibly because of record \
+                          order; only their number is checked";
+            outcome.findings.evidence.add(SameRowCount(Name(sink.clone())));
+            report_rows(&sink, counts, reason, outcome);
+            outcome.assume(Assumed::Sink { sink, reason: Some(reason.into()) });
+        }
         Diagnosis::Continues { sink, counts, cause, has_expired } => {
-            report_legal_rows(&sink, counts, &cause, outcome);
+            outcome.findings.evidence.add(SameWithoutRestores(Name(sink.clone())));
+            report_rows(&sink, counts, &cause, outcome);
             if has_expired {
                 warn_of_expiry(sink.clone(), format!("its rows differ, because {cause}"), outcome);
             }
@@ -263,11 +269,9 @@ fn apply(
     }
 }
 
-/// Reports rows that differ from those without faults, with the evidence that no restore is to
-/// blame.
-fn report_legal_rows(sink: &str, counts: AnomalyCounts, cause: &str, outcome: &mut RunOutcome) {
+/// Reports rows that differ from those without faults, if no operator is to blame.
+fn report_rows(sink: &str, counts: AnomalyCounts, cause: &str, outcome: &mut RunOutcome) {
     let sink = Name(sink.into());
-    outcome.findings.evidence.add(SameWithoutRestores(sink.clone()));
     let subject = Subject::Component(sink.clone());
     let cause = Some(UserText(cause.into()));
     let finding = Finding::RowAnomalies { sink, counts, missing: None, extra: None, cause };

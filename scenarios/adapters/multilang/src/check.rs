@@ -271,11 +271,11 @@ fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Inco
     Ok(())
 }
 
-/// Whether a run without faults gives the expected rows. Its warnings of harm are also those of the
-/// run with faults.
+/// Whether a run without faults gives the expected rows. Its hazards are also those of the run with
+/// faults, and must not hide what the faults add.
 fn is_comparable(baseline: &RunOutcome) -> bool {
-    let is_harm = |found: &Violation| matches!(found.finding, Finding::Harm { .. });
-    baseline.findings.inconclusive_reasons.is_empty() && baseline.violations().iter().all(is_harm)
+    let is_hazard = |found: &Violation| found.invariant() == Invariant::Hazard;
+    baseline.findings.inconclusive_reasons.is_empty() && baseline.violations().iter().all(is_hazard)
 }
 
 /// Warns of each external spout that emits its last tuple before the first fault. Spouts that have
@@ -333,8 +333,15 @@ fn compare_rows(
         if !violates_guarantee(setup, &mut outcome.record_outcomes, sink, counts, detail) {
             continue;
         }
+        let [missing, extra] = anomalies.example;
+        let finding =
+            Finding::RowAnomalies { sink: component_name(sink), counts, missing, extra, cause };
+        let wrong_rows = violation(culprit.unwrap_or(emitter), finding, outcome.ended);
         if other_delays.is_none() && !setup.record.skips_repetitions {
-            check_determinism(setup, outcome, |_| SecondRun::Whole)?;
+            if let Err(reason) = check_determinism(setup, outcome, |_| SecondRun::Whole) {
+                outcome.report(wrong_rows);
+                return Err(reason);
+            }
             let fork = Fork { at: Instant::ZERO, n: 1 };
             other_delays = Some(run_without_faults(setup, Some(fork), outcome));
         }
@@ -354,10 +361,7 @@ fn compare_rows(
                 });
             }
         }
-        let sink = component_name(sink);
-        let [missing, extra] = anomalies.example;
-        let finding = Finding::RowAnomalies { sink, counts, missing, extra, cause };
-        outcome.report(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
+        outcome.report(wrong_rows);
     }
     outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
     Ok(())

@@ -156,7 +156,7 @@ impl<'a> Sample<'a> {
         })
     }
 
-    /// Whether all rows exist before the job starts, regardless of their times.
+    /// Whether the rows are read in one pass, regardless of their times.
     fn is_scanned(&self) -> bool {
         self.is_database_scan()
             || self.table.is_some_and(|(parsed, _)| parsed.script().settings().is_batch)

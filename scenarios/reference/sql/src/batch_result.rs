@@ -9,6 +9,7 @@ use std::fmt;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
+use stormglass_runner::difference::RowDifference;
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql_functions::cast::{entries, format_value, list};
 use stormglass_sql_functions::types::SqlType;
@@ -54,10 +55,16 @@ pub struct QueryLosses {
     /// The smallest factor by which one of them can grow within its type.
     pub headroom: Option<u128>,
     pub wrapped_sums: u64,
+    /// Whether the query leaves it open which rows a sum has, and it wraps with some of them.
+    pub has_unknown_wraps: bool,
     /// The call of the first one, and its value and remedy.
     pub first_sum: Option<(TextRange, String)>,
     /// The first other number that overflows, whether or not the result needs it.
     pub overflow: Option<Overflow>,
+    /// Number of rows that such numbers alter. Counted only for the user's own data.
+    pub overflowed_rows: u64,
+    /// Number of all rows of the result.
+    pub rows: u64,
     /// Number of rows that the `NOT NULL` enforcer drops.
     pub null_rows: u64,
 }
@@ -65,8 +72,6 @@ pub struct QueryLosses {
 /// A number that does not fit its type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overflow {
-    /// Number of rows that such numbers can alter.
-    pub rows: u64,
     pub location: TextRange,
     /// The calculation, and its result.
     pub problem: String,
@@ -161,15 +166,13 @@ fn format_column(lines: &mut [Line], column: usize, ty: SqlType) {
     }
 }
 
-/// Returns the origin and the message of a `cause` that decides whether a row exists, or a value of
-/// a row that does exist.
-fn decided_by(line: &Line, cause: OpenCause) -> Option<(&Origin, &String)> {
-    let has_cause = |origin: &&Origin| origin.cause == cause;
-    let origin = match &line.uncertainty {
-        Some(uncertainty) => Some(uncertainty).filter(has_cause),
-        None => line.cells.iter().filter_map(Cell::origin).find(has_cause),
-    }?;
-    Some((origin, origin.error.as_ref()?))
+/// Returns the error of an expression that decides whether a row exists, or a value of a row that
+/// does exist.
+fn failure(line: &Line) -> Option<String> {
+    match &line.uncertainty {
+        Some(uncertainty) => uncertainty.error.clone(),
+        None => line.cells.iter().find_map(|cell| cell.origin()?.error.clone()),
+    }
 }
 
 impl BatchResult {
@@ -178,9 +181,8 @@ impl BatchResult {
         types: Vec<SqlType>,
         key: Option<Vec<usize>>,
     ) -> Result<BatchResult, NoBatchResult> {
-        if let Some((_, error)) = lines.iter().find_map(|line| decided_by(line, OpenCause::Failure))
-        {
-            return Err(ComponentError(error.clone()).into());
+        if let Some(error) = lines.iter().find_map(failure) {
+            return Err(ComponentError(error).into());
         }
         for (at, ty) in types.iter().enumerate().filter(|(_, ty)| !ty.is_integer() && !ty.is_text())
         {
@@ -189,13 +191,15 @@ impl BatchResult {
         Ok(BatchResult { lines, types, key, losses: QueryLosses::default() })
     }
 
-    /// Returns the first overflow that reaches a row, if the evaluation has left those open.
-    pub(crate) fn overflow(&self) -> Option<Overflow> {
-        let mut reached =
-            self.lines.iter().filter_map(|line| decided_by(line, OpenCause::Overflow));
-        let (origin, problem) = reached.next()?;
-        let rows = 1 + reached.count() as u64;
-        Some(Overflow { rows, location: origin.start..origin.end, problem: problem.clone() })
+    /// Counts the rows that differ from those of an evaluation that has `widened` each overflow.
+    /// All do if that has failed.
+    pub(crate) fn rows_altered(&self, widened: Option<&BatchResult>) -> u64 {
+        let Some(widened) = widened else { return self.lines.len().max(1) as u64 };
+        let counts = RowDifference::between(&widened.lines, &self.lines, |line| &line.cells)
+            .counts(0, |_| ());
+        // A sum wraps around to the same value, whether or not its terms have.
+        let sums = widened.losses.wrapped_sums.saturating_sub(self.losses.wrapped_sums);
+        sums.max(counts.changed + counts.repeated.max(counts.missing))
     }
 
     /// Prepares the comparison with rows that have [`sorted_maps`].

@@ -29,8 +29,6 @@ pub enum OpenCause {
     ProcessingTime,
     Clock,
     Random,
-    /// Only in the search for the effects of an overflow.
-    Overflow,
 }
 
 impl fmt::Display for OpenCause {
@@ -47,7 +45,6 @@ impl fmt::Display for OpenCause {
             OpenCause::ProcessingTime => "the query uses processing time",
             OpenCause::Clock => "the query reads the clock",
             OpenCause::Random => "the query reads random numbers",
-            OpenCause::Overflow => "a number does not fit its type",
         })
     }
 }
@@ -58,7 +55,7 @@ pub(crate) struct PlacedCause {
     pub(crate) cause: OpenCause,
     pub(crate) start: usize,
     pub(crate) end: usize,
-    /// The message of a failure or an overflow.
+    /// The message of a failure.
     pub(crate) error: Option<String>,
 }
 
@@ -146,12 +143,7 @@ impl Cell {
     /// Returns a cell that fails the query only if the result needs it: SQL does not say whether
     /// a value is computed for a row that a later filter removes.
     pub(crate) fn failed(ComponentError(message): ComponentError, location: &TextRange) -> Cell {
-        Cell::unknown(OpenCause::Failure, message, location)
-    }
-
-    /// Returns a cell with any value, which takes a message to the parts of the result that need it.
-    pub(crate) fn unknown(cause: OpenCause, message: String, location: &TextRange) -> Cell {
-        let &TextRange { start, end } = location;
+        let (cause, &TextRange { start, end }) = (OpenCause::Failure, location);
         Cell::any(&Rc::new(PlacedCause { cause, start, end, error: Some(message) }))
     }
 

@@ -24,7 +24,7 @@ use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
 
 use self::context::{Context, Database, Inputs, Moment};
 use self::overflow::OnOverflow;
-use crate::batch_result::{BatchResult, ClockRange, NoBatchResult};
+use crate::batch_result::{BatchResult, ClockRange, NoBatchResult, QueryLosses};
 use crate::cell::OpenCause;
 use crate::line::Line;
 use crate::table_input::{InputGaps, ReadOrder, TableInput, TableRecords};
@@ -69,7 +69,7 @@ pub struct SinkQuery {
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,
     pub(crate) gaps: InputGaps,
-    pub(crate) leaves_overflows_open: bool,
+    pub(crate) widens_overflows: bool,
 }
 
 impl SinkQuery {
@@ -89,7 +89,7 @@ impl SinkQuery {
             event_time_calls: planned.event_time_calls.clone(),
             clock: None,
             gaps: InputGaps::default(),
-            leaves_overflows_open: false,
+            widens_overflows: false,
         }
     }
 
@@ -115,8 +115,8 @@ impl SinkQuery {
         database.lacks_literals =
             internal_tables.any(|table| self.gaps.removed.contains_key(&table.name));
         database.event_time_calls = &self.event_time_calls;
-        if self.leaves_overflows_open {
-            database.on_overflow = OnOverflow::LeaveOpen;
+        if self.widens_overflows {
+            database.on_overflow = OnOverflow::Widen;
         }
         let mut lines = Vec::new();
         for insert in &self.inserts {
@@ -146,9 +146,10 @@ impl SinkQuery {
         if let Some((key, action)) = self.upsert_key.as_ref().zip(self.on_conflict) {
             sink::remove_losers(&mut lines, key, action);
         }
+        let rows = lines.len() as u64;
         let mut batch_result =
             BatchResult::new(lines, self.types.clone(), self.upsert_key.clone())?;
-        batch_result.losses = database.losses.take();
+        batch_result.losses = QueryLosses { rows, ..database.losses.take() };
         Ok(batch_result)
     }
 

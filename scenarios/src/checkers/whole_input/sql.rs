@@ -325,7 +325,9 @@ impl<'a> SqlCheck<'a> {
     /// Returns the losses that remain if the generated tables are empty, given those over the whole
     /// input. An overflow counts only if it reaches the result.
     fn own_losses(&self, oracle: &SinkOracle, total: &QueryLosses) -> QueryLosses {
-        let has_losses = total.wrapped_sums + total.null_rows > 0 || total.overflow.is_some();
+        let has_losses = total.wrapped_sums + total.null_rows > 0
+            || total.overflow.is_some()
+            || total.has_unknown_wraps;
         let mut input = self.run.partitions();
         if !has_losses || !input.iter().any(|partition| self.is_own(partition)) {
             return QueryLosses::default();
@@ -342,7 +344,9 @@ impl<'a> SqlCheck<'a> {
         if has_generated && let Ok(batch_result) = own.batch_result(oracle) {
             losses = batch_result.losses;
         }
-        losses.overflow = losses.overflow.and_then(|first| own.overflow_in_result(oracle, first));
+        if losses.overflow.is_some() {
+            losses.overflowed_rows = own.overflowed_rows(oracle);
+        }
         losses
     }
 

@@ -338,19 +338,27 @@ impl Collector<'_> {
             RecordOutcome::new(OutcomeRule::WrappedSums, Altered, &sink.name, losses.wrapped_sums);
         let script = self.setup.scenario.origin.script();
         sums.detail = script.zip(losses.first_sum.as_ref()).map(|(script, (location, problem))| {
-            format!("the SUM in {} {problem}", script.place(location))
+            format!("the sum in {} {problem}", script.place(location))
         });
         self.add_as(
             RecordOutcome { among: losses.sums, ..sums },
             own_losses.wrapped_sums > 0,
             &[sink],
         );
-        if let Some(Overflow { rows, location, problem }) = &own_losses.overflow {
+        if own_losses.has_unknown_wraps {
+            self.uncounted.push(OutcomeRule::WrappedSums);
+        }
+        if let Some(Overflow { location, problem }) = &own_losses.overflow {
             let place = script.map(|script| format!("in {}, ", script.place(location)));
             let detail = Some(format!("{}{problem}; widen that type", place.unwrap_or_default()));
-            let altered = RecordOutcome::new(OutcomeRule::Overflow, Altered, &sink.name, *rows);
+            let rows = own_losses.overflowed_rows;
+            let altered = RecordOutcome::new(OutcomeRule::Overflow, Altered, &sink.name, rows);
             let is_own = true;
-            self.add_as(RecordOutcome { detail, ..altered }, is_own, &[sink]);
+            self.add_as(
+                RecordOutcome { detail, among: losses.rows.max(rows), ..altered },
+                is_own,
+                &[sink],
+            );
         }
         let nulls = RecordOutcome::new(OutcomeRule::NotNull, Lost, &sink.name, losses.null_rows);
         self.add_as(nulls, own_losses.null_rows > 0, &[sink]);

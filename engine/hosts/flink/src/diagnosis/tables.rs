@@ -93,9 +93,7 @@ impl SinkComparison<'_> {
                 self.table_anomalies(&found, &baseline)
             }
             None if found.size() == if appends { input.size() } else { baseline.size() } => {
-                let reason = "its rows differ from the fault-free run, possibly because of record \
-                              order; only their number is checked";
-                Diagnosis::Unread { sink: sink(), reason: reason.into() }
+                Diagnosis::OnlyCounted { sink: sink(), counts: found.anomalies(&baseline) }
             }
             _ => Diagnosis::Undecided(format!(
                 "the table of {} differs from the fault-free run, because of record order or a \

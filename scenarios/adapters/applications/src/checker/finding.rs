@@ -28,9 +28,6 @@ pub struct WrongSink {
     pub name: String,
     pub shape: Shape,
     pub guarantee: Guarantee,
-    /// The number of rows without faults; 0 if a case file lacks it.
-    #[serde(default)]
-    pub expected: u64,
     /// Only the differences that the guarantee and `--allow` forbid.
     pub difference: RowDifference<Row>,
     /// The input record of the first missing or repeated row, if the row names it.
@@ -42,7 +39,7 @@ pub struct WrongSink {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum InconclusiveKind {
-    /// The run did not finish; its [`Ending`] says why.
+    /// The run did not finish; its [`Ending`](crate::outcome::Ending) says why.
     Incomplete,
     NoOutput,
     /// The first run without faults has written this number of rows, and the second one none.
@@ -70,7 +67,7 @@ pub enum InconclusiveKind {
 
 impl WrongSink {
     pub fn counts(&self) -> AnomalyCounts {
-        self.difference.counts(self.expected, Row::key_text)
+        self.difference.counts(0, Row::key_text)
     }
 }
 
@@ -104,14 +101,15 @@ impl ApplicationFinding {
 
     pub fn invariant(&self) -> Invariant {
         match (&self.cause, &self.sink) {
-            (Cause::StaleChangelog | Cause::FailedTuples { .. }, _) => Invariant::Hazard,
+            (
+                Cause::StaleChangelog | Cause::FailedTuples { .. } | Cause::RefusedRecords { .. },
+                _,
+            ) => Invariant::Hazard,
             (_, Some(_)) => Invariant::SameRows,
             (Cause::Storm(bug), _) if bug.kind == TopologyBugKind::BatchCountedTwice => {
                 Invariant::NoDuplicate
             }
-            (Cause::Storm(_) | Cause::OffsetReset | Cause::IgnoredRefusals { .. }, _) => {
-                Invariant::NoLoss
-            }
+            (Cause::Storm(_) | Cause::OffsetReset, _) => Invariant::NoLoss,
             (_, None) => Invariant::Progress,
         }
     }

@@ -30,11 +30,16 @@ pub(super) struct SavedRun {
     inconclusive: Option<InconclusiveKind>,
     #[serde(rename = "excused")]
     partly_compared: BTreeSet<String>,
-    /// The names of the excuses that have kept a finding from failing the run.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    excuses: BTreeSet<String>,
-    /// The sink, the rule and the number of the wrong rows that `--allow` or dead letters excuse.
+    /// The name of each excuse that has applied, its first finding, and their number.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    excused_findings: Vec<(String, Option<ApplicationFinding>, u64)>,
+    record_outcomes: Option<RecordOutcomes>,
+    /// Earlier files have only these names in place of `excused_findings`.
+    #[serde(default, skip_serializing)]
+    excuses: BTreeSet<String>,
+    /// Earlier files have only the sink, rule and number of allowed rows in place of
+    /// `record_outcomes`.
+    #[serde(default, skip_serializing)]
     allowed: Vec<(String, OutcomeRule, u64)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     account: Option<Account>,
@@ -44,13 +49,18 @@ pub(super) struct SavedRun {
 impl From<CheckedRun> for SavedRun {
     fn from(run: CheckedRun) -> SavedRun {
         let mut findings = run.signatures().into_iter().map(|(_, finding)| finding.clone());
-        let allowed = run.allowed().map(|rows| (rows.place.clone(), rows.rule, rows.count));
+        let excused = run.findings.excused.iter().map(|excused| {
+            let finding = ApplicationFinding::of(&excused.violation.finding).cloned();
+            (excused.excuse.name.to_string(), finding, excused.times)
+        });
         SavedRun {
             finding: findings.next(),
             other_findings: findings.collect(),
             inconclusive: run.inconclusive().cloned(),
-            excuses: run.findings.excuse_names(),
-            allowed: allowed.collect(),
+            excused_findings: excused.collect(),
+            record_outcomes: Some(run.record_outcomes),
+            excuses: BTreeSet::new(),
+            allowed: Vec::new(),
             outcome: run.outcome,
             partly_compared: run.partly_compared,
             account: run.account,
@@ -64,25 +74,19 @@ impl TryFrom<SavedRun> for CheckedRun {
 
     fn try_from(saved: SavedRun) -> Result<CheckedRun, String> {
         let ended = saved.outcome.ended;
+        let record_outcomes = saved.record_outcomes.clone();
+        let record_outcomes = record_outcomes.unwrap_or_else(|| saved.implied_outcomes());
         let violations = saved.finding.into_iter().chain(saved.other_findings);
-        let excused = saved.excuses.iter().map(|name| excused(name, ended));
+        let only_names = saved.excuses.into_iter().map(|name| (name, None, 1));
+        let excused = saved.excused_findings.into_iter().chain(only_names);
+        let excused =
+            excused.map(|(name, finding, times)| read_excused(&name, finding, times, ended));
         let findings = RunFindings {
             violations: violations.map(|finding| finding.into_violation(ended)).collect(),
             excused: excused.collect::<Result<_, _>>()?,
             inconclusive_reasons: saved.inconclusive.into_iter().map(Into::into).collect(),
             ..RunFindings::default()
         };
-        let mut record_outcomes = RecordOutcomes::default();
-        for (place, rule, count) in saved.allowed {
-            let effect = match rule {
-                OutcomeRule::ChangedRows => OutcomeEffect::Altered,
-                OutcomeRule::RepeatedRows => OutcomeEffect::Repeated,
-                _ => OutcomeEffect::Lost,
-            };
-            let rows = RecordOutcome::new(rule, effect, &place, count);
-            let accepted = Some(Acceptance::Allowed);
-            record_outcomes.rules.push(RecordOutcome { accepted, ..rows });
-        }
         Ok(CheckedRun {
             outcome: saved.outcome,
             findings,
@@ -94,15 +98,44 @@ impl TryFrom<SavedRun> for CheckedRun {
     }
 }
 
-/// Returns a use of the excuse with this name. The file does not say what it has excused.
-fn excused(name: &str, at: Instant) -> Result<Excused, String> {
+impl SavedRun {
+    /// Returns the record outcomes that follow from the findings and the allowed rows.
+    fn implied_outcomes(&self) -> RecordOutcomes {
+        let mut outcomes = RecordOutcomes::default();
+        let findings = self.finding.iter().chain(&self.other_findings);
+        for sink in findings.flat_map(|finding| &finding.sink) {
+            outcomes.check_rows(&[], &sink.name, Some(sink.guarantee), sink.counts(), None);
+        }
+        for (place, rule, count) in &self.allowed {
+            let effect = match rule {
+                OutcomeRule::ChangedRows => OutcomeEffect::Altered,
+                OutcomeRule::RepeatedRows => OutcomeEffect::Repeated,
+                _ => OutcomeEffect::Lost,
+            };
+            outcomes.rules.retain(|known| (&known.place, known.rule) != (place, *rule));
+            let rows = RecordOutcome::new(*rule, effect, place, *count);
+            outcomes.rules.push(RecordOutcome { accepted: Some(Acceptance::Allowed), ..rows });
+        }
+        outcomes
+    }
+}
+
+fn read_excused(
+    name: &str,
+    finding: Option<ApplicationFinding>,
+    times: u64,
+    at: Instant,
+) -> Result<Excused, String> {
     // Files have this name from before the excuse also covered delays.
     let name = if name == "clock-drift" { "differs-without-faults" } else { name };
     let excuse = EXCUSES.iter().find(|excuse| excuse.name == name);
     let excuse = excuse.ok_or_else(|| format!("`{name}` is no excuse; edit only `plan`"))?;
+    if let Some(finding) = finding {
+        return Ok(Excused { excuse, violation: finding.into_violation(at), times });
+    }
     let details = AnyValue::new(());
     let what = ApplicationBug { invariant: excuse.covers[0], name: "unsaved", rows: None, details };
     let finding = Finding::Application { place: Name(String::new()), what };
     let violation = Violation { subject: Subject::Cluster, finding, at, events: Vec::new() };
-    Ok(Excused { excuse, violation, times: 1 })
+    Ok(Excused { excuse, violation, times })
 }

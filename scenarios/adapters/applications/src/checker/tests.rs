@@ -66,7 +66,7 @@ fn run(rows: &str, repeated: u64) -> ApplicationOutcome {
         has_whole_keys: false,
         missing_topics: BTreeSet::new(),
         taken_settings: BTreeSet::new(),
-        ignored_refusals: BTreeMap::new(),
+        refused_records: BTreeMap::new(),
         points: BTreeSet::new(),
         trace: None,
     }
@@ -158,21 +158,24 @@ fn a_finding_counts_as_its_record_outcomes_do_and_survives_a_case_file() {
     let read: super::CheckedRun = serde_json::from_value(saved.clone()).unwrap();
     assert_eq!(read.findings.violations, checked.findings.violations);
     assert_eq!(serde_json::to_value(&read).unwrap(), saved);
+    assert_eq!(read.record_outcomes, checked.record_outcomes);
     let mut earlier = saved;
+    earlier.as_object_mut().unwrap().remove("record_outcomes");
     earlier["excuses"] = ["clock-drift"].into();
     let read: super::CheckedRun = serde_json::from_value(earlier).unwrap();
     assert_eq!(read.findings.excuse_names(), ["differs-without-faults".to_string()].into());
+    assert_eq!(read.record_outcomes.count(OutcomeRule::MissingRows), 1);
 }
 
 #[test]
 fn records_that_the_producer_refuses_in_each_run_are_lost() {
     let verdict_with = |entry| {
         let mut reference = allowing(Guarantee::AtLeastOnce, COPY, entry);
-        reference.run.ignored_refusals.insert("out".into(), 2);
+        reference.run.refused_records.insert("out".into(), 2);
         verdict(&reference, COPY[0], 0)
     };
-    assert_eq!(verdict_with("missing-rows:out=1"), "ignored-write-error");
-    assert_eq!(verdict_with("missing-rows:out=2"), "passed");
+    assert_eq!(verdict_with("refused-records:out=1"), "refused-records");
+    assert_eq!(verdict_with("refused-records:out=2"), "passed");
 }
 
 #[test]

@@ -108,7 +108,8 @@ impl Aggregator {
             let problem = if self.sum_type().is_integer() {
                 format!("is {sum}; widen its argument with CAST, and its column")
             } else {
-                "has over 38 digits, and is null; CAST its argument to a smaller scale".into()
+                "has over 38 digits, and is null; CAST its argument to DOUBLE or a smaller scale"
+                    .into()
             };
             losses.first_sum.get_or_insert((self.location.clone(), problem));
         }
@@ -392,6 +393,8 @@ impl Fold<'_> {
         let ty = self.aggregator.sum_type();
         if let Some(sum) = self.state.exact_sum.unwrapped(ty) {
             self.aggregator.count_sum(sum);
+        } else if self.state.exact_sum.can_wrap(ty) {
+            self.aggregator.losses.borrow_mut().has_unknown_wraps = true;
         }
         match ty.is_float() {
             true => self.state.float_sum.total(ty, self.aggregator.rounding, self.origin()),

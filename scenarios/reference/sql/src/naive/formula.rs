@@ -67,7 +67,7 @@ impl Formula {
         });
         let is_deterministic = expression.is_deterministic();
         Formula {
-            risky_calls: overflow::risky_calls(&expression),
+            risky_calls: on_overflow.risky_calls(&expression),
             on_overflow,
             expression,
             columns: columns.take(),
@@ -93,30 +93,56 @@ impl Formula {
         if let Some(at) = self.as_column() {
             return cells[at].clone();
         }
+        let cell = self.eval_as(&self.expression, cells);
+        if self.risky_calls.is_empty() {
+            return cell;
+        }
+        let OnOverflow::Note(losses) = &self.on_overflow else {
+            return self.eval_widened(cells).map_or(cell, |(widened, _)| widened);
+        };
+        if losses.borrow().overflow.is_none()
+            && let Some((widened, problem)) = self.eval_widened(cells)
+            && widened != cell
+        {
+            let location = self.location.clone();
+            losses.borrow_mut().overflow = Some(Overflow { location, problem });
+        }
+        cell
+    }
+
+    /// Returns the result without overflows, and describes the first; `None` if there is none.
+    fn eval_widened(&self, cells: &[Cell]) -> Option<(Cell, String)> {
+        let read = || self.columns.iter().map(|at| &cells[*at]);
+        if let Some(origin) = read().filter_map(Cell::origin).max()
+            && self.is_deterministic
+            && let Some(rows) = combinations(&Vec::from_iter(read().cloned()))
+        {
+            let mut problems = Vec::new();
+            let values = rows.iter().filter_map(|row| {
+                overflow::widen(&self.expression, row, &mut problems).eval(row).ok()
+            });
+            let widened = Cell::one_of(values.collect(), origin);
+            return Some((widened, problems.into_iter().next()?));
+        }
+        // Nothing overflows on a null, so it stands for a cell with too many values.
+        let value = |cell: &Cell| cell.exact().cloned().unwrap_or(Value::Null);
+        let row: SmallVec<Value, 4> = read().map(value).collect();
+        self.risky_calls.iter().find_map(|call| overflow::find(call, &row))?;
+        let mut problems = Vec::new();
+        let widened = overflow::widen(&self.expression, &row, &mut problems);
+        Some((self.eval_as(&widened, cells), problems.into_iter().next()?))
+    }
+
+    /// Evaluates the formula's expression, or a variant of it with the same columns.
+    fn eval_as(&self, expression: &Expression, cells: &[Cell]) -> Cell {
         let read = || self.columns.iter().map(|at| &cells[*at]);
         let values: SmallVec<Value, 4> = read().map_while(|cell| cell.exact().cloned()).collect();
         if self.is_deterministic && values.len() == self.columns.len() {
-            if self.must_leave_overflow_open(&values) {
-                return self.eval_parts(&self.expression, &Vec::from_iter(read().cloned()));
-            }
-            return self.eval_exact(&self.expression, &values);
+            return self.eval_exact(expression, &values);
         }
         let read = Vec::from_iter(read().cloned());
-        let listed = self.is_deterministic.then(|| self.try_choices(&self.expression, &read));
-        listed.flatten().unwrap_or_else(|| self.eval_parts(&self.expression, &read))
-    }
-
-    /// Looks for an overflow on these values, and notes it if it need not be left open.
-    fn must_leave_overflow_open(&self, values: &[Value]) -> bool {
-        let mut problems = self.risky_calls.iter().filter_map(|call| overflow::find(call, values));
-        let OnOverflow::Note(losses) = &self.on_overflow else { return problems.next().is_some() };
-        if losses.borrow().overflow.is_none()
-            && let Some(problem) = problems.next()
-        {
-            let location = self.location.clone();
-            losses.borrow_mut().overflow = Some(Overflow { rows: 1, location, problem });
-        }
-        false
+        let listed = self.is_deterministic.then(|| self.try_choices(expression, &read));
+        listed.flatten().unwrap_or_else(|| self.eval_parts(expression, &read))
     }
 
     fn eval_exact(&self, expression: &Expression, values: &[Value]) -> Cell {
@@ -167,13 +193,6 @@ impl Formula {
         }
         let columns = args.iter().enumerate().map(|(at, arg)| Expression::column(at, arg.ty));
         let call = &Expression::call(operation.clone(), columns.collect(), expression.ty);
-        if matches!(self.on_overflow, OnOverflow::LeaveOpen) && overflow::can_overflow(call) {
-            let values: Option<Vec<_>> =
-                operands.iter().map(|cell| cell.exact().cloned()).collect();
-            if let Some(problem) = values.and_then(|values| overflow::find(call, &values)) {
-                return Cell::unknown(OpenCause::Overflow, problem, &self.location);
-            }
-        }
         self.try_choices(call, &operands).unwrap_or_else(|| {
             let origin = operands.iter().filter_map(Cell::origin).max().expect("one is open");
             WideCall { call, operation, args, operands: &operands, origin }.eval()

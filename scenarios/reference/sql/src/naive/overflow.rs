@@ -1,9 +1,9 @@
 //! Finds numbers that do not fit their types. Flink reports no error: an integer wraps around, and
 //! a decimal becomes null.
 //!
-//! SQL does not say whether a value is computed for a row that a filter removes. So an evaluation
-//! only notes that some number overflows. A second one then leaves each such number open, and the
-//! open parts of its result are those that an overflow reaches.
+//! A filter can remove the row of such a number, or an update replace it. So an evaluation only
+//! notes that one overflows. A second evaluation then keeps each as if its type were wider, and the
+//! rows in which the two results differ are those that an overflow alters.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,12 +16,21 @@ use stormglass_sql_functions::{cast, decimal};
 
 use crate::batch_result::QueryLosses;
 
+const MAX_DIGITS: u8 = 38;
+
 /// What an evaluation does with a number that overflows.
 #[derive(Clone, Debug)]
 pub(super) enum OnOverflow {
     /// It computes as Flink does, and notes the first one.
     Note(Rc<RefCell<QueryLosses>>),
-    LeaveOpen,
+    Widen,
+}
+
+/// A call whose result does not fit its type.
+pub(super) struct Overflowing {
+    /// The true result, or the closest value of the widest type.
+    widened: Value,
+    problem: String,
 }
 
 /// Returns the magnitude at which an integer or a decimal overflows.
@@ -36,42 +45,122 @@ fn limit(ty: SqlType) -> Option<f64> {
     })
 }
 
-/// Whether the outermost operation of an expression can overflow.
-pub(super) fn can_overflow(call: &Expression) -> bool {
-    let Node::Call(operation, args) = &call.node else { return false };
-    let Some(own_limit) = limit(call.ty) else { return false };
-    let is_decimal = !call.ty.is_integer();
-    let has_numbers = args.iter().all(|arg| arg.ty.is_number());
-    match operation {
+impl OnOverflow {
+    /// Whether the outermost operation of an expression can overflow.
+    pub(super) fn is_risky(&self, call: &Expression) -> bool {
+        let Node::Call(operation, args) = &call.node else { return false };
+        let is_decimal = matches!(call.ty, SqlType::Decimal(..));
+        let can_overflow = match operation {
+            // `TRY_CAST` asks for a null, but it wraps an integer around.
+            Operation::Cast { is_try: true } if is_decimal => false,
+            Operation::Cast { .. } => self.narrows(args[0].ty, call.ty),
+            // A shorter decimal has the digits for any result.
+            Operation::Arithmetic(_) if is_decimal => {
+                matches!(call.ty, SqlType::Decimal(MAX_DIGITS, _)) || self.has_wide_operands()
+            }
+            Operation::Arithmetic(_) | Operation::Negate => {
+                call.ty.is_integer() && args.iter().all(|arg| arg.ty.is_number())
+            }
+            _ => false,
+        };
+        can_overflow && call.is_deterministic()
+    }
+
+    /// Whether a value can exceed its own type.
+    const fn has_wide_operands(&self) -> bool {
+        matches!(self, OnOverflow::Widen)
+    }
+
+    /// Whether a cast can lose a number, also in a part of a nested value.
+    fn narrows(&self, from: SqlType, to: SqlType) -> bool {
+        let Some(own_limit) = limit(to) else {
+            return from
+                .parts()
+                .into_iter()
+                .zip(to.parts())
+                .any(|(from, to)| self.narrows(from, to));
+        };
         // A text that is too large for an integer is an error.
-        Operation::Cast { is_try: false } if args[0].ty.is_text() => is_decimal,
-        Operation::Cast { is_try: false } => {
-            has_numbers && limit(args[0].ty).is_none_or(|other| other >= own_limit)
+        if from.is_text() {
+            return !to.is_integer();
         }
-        // A shorter decimal has the digits for any result.
-        Operation::Arithmetic(_) if is_decimal => matches!(call.ty, SqlType::Decimal(38, _)),
-        Operation::Arithmetic(_) => has_numbers,
-        _ => false,
+        let is_wider = limit(from).is_none_or(|other| other >= own_limit);
+        from.is_number() && (is_wider || self.has_wide_operands())
+    }
+
+    /// Returns the risky parts of an expression.
+    pub(super) fn risky_calls(&self, expression: &Expression) -> Vec<Expression> {
+        let Node::Call(operation, args) = &expression.node else { return Vec::new() };
+        let unguarded = args.iter().skip(tested_arguments(operation, args));
+        let mut calls = Vec::from_iter(unguarded.flat_map(|arg| self.risky_calls(arg)));
+        if self.is_risky(expression) {
+            calls.push(expression.clone());
+        }
+        calls
     }
 }
 
-/// Returns the parts of an expression that [`can_overflow`], innermost first.
-pub(super) fn risky_calls(expression: &Expression) -> Vec<Expression> {
-    let Node::Call(_, args) = &expression.node else { return Vec::new() };
-    let mut calls = Vec::from_iter(args.iter().flat_map(risky_calls));
-    if can_overflow(expression) {
-        calls.push(expression.clone());
+/// Returns the number of leading arguments that a call tests for an overflow, as in
+/// `CAST(v AS INT) = v` or `COALESCE(CAST(v AS DECIMAL(4, 2)), 99.99)`.
+fn tested_arguments(operation: &Operation, args: &[Expression]) -> usize {
+    match operation {
+        Operation::IsNull => 1,
+        Operation::Coalesce if matches!(args[0].ty, SqlType::Decimal(..)) => args.len() - 1,
+        Operation::Compare(_) if without_casts(&args[0]) == without_casts(&args[1]) => 2,
+        _ => 0,
     }
-    calls
 }
 
-/// Describes the overflow of a call that [`can_overflow`], if it has one on this row.
-pub(super) fn find(call: &Expression, row: &[Value]) -> Option<String> {
-    /// The share by which a float can differ from the exact result, with a wide margin.
-    const ROUNDING: f64 = 1e-9;
+fn without_casts(expression: &Expression) -> &Expression {
+    match &expression.node {
+        Node::Call(Operation::Cast { .. }, args) => without_casts(&args[0]),
+        _ => expression,
+    }
+}
+
+/// Replaces each part that overflows on this row by its widened value, and describes those parts.
+pub(super) fn widen(
+    expression: &Expression,
+    row: &[Value],
+    problems: &mut Vec<String>,
+) -> Expression {
+    let Node::Call(operation, args) = &expression.node else { return expression.clone() };
+    let (tested, others) = args.split_at(tested_arguments(operation, args));
+    let args = tested.iter().cloned().chain(others.iter().map(|arg| widen(arg, row, problems)));
+    let call = Expression::call(operation.clone(), args.collect(), expression.ty);
+    if OnOverflow::Widen.is_risky(&call)
+        && let Some(Overflowing { widened, problem }) = find(&call, row)
+    {
+        problems.push(problem);
+        return Expression::literal(widened, call.ty);
+    }
+    call
+}
+
+/// Returns the first overflow in the cast of a nested value, with all its parts widened.
+fn find_in_parts(value: &Value, from: SqlType, to: SqlType) -> Option<Overflowing> {
+    // A map is a list of rows, each with a key and a value.
+    let item_type = |ty: SqlType, index: usize| match ty {
+        SqlType::Map(_) => SqlType::row(ty.parts().into_iter().map(|part| (String::new(), part))),
+        _ => ty.item_type(index),
+    };
+    let mut problems = Vec::new();
+    let items = value.items().iter().enumerate().map(|(index, item)| {
+        let item = Expression::literal(item.clone(), item_type(from, index));
+        widen(&item.cast(item_type(to, index)), &[], &mut problems).eval(&[]).ok()
+    });
+    let widened = cast::list(items.collect::<Option<Vec<_>>>()?);
+    Some(Overflowing { widened, problem: problems.into_iter().next()? })
+}
+
+/// Returns the overflow of a risky call, if it has one on this row.
+pub(super) fn find(call: &Expression, row: &[Value]) -> Option<Overflowing> {
     let Node::Call(operation, args) = &call.node else { return None };
     let operand = |arg: &Expression| arg.eval(row).ok().filter(|value| *value != Value::Null);
     let operands: SmallVec<Value, 2> = args.iter().map(operand).collect::<Option<_>>()?;
+    if call.ty.is_nested() {
+        return find_in_parts(&operands[0], args[0].ty, call.ty);
+    }
     let number = |at: usize| cast::to_float(&operands[at], args[at].ty);
     let (estimate, symbol) = match operation {
         Operation::Arithmetic(Arithmetic::Plus) => (number(0) + number(1), " + "),
@@ -79,23 +168,42 @@ pub(super) fn find(call: &Expression, row: &[Value]) -> Option<String> {
         Operation::Arithmetic(Arithmetic::Times) => (number(0) * number(1), " * "),
         Operation::Arithmetic(Arithmetic::Divide) => (number(0) / number(1), " / "),
         Operation::Arithmetic(Arithmetic::Remainder) => return None,
+        Operation::Negate => (-number(0), ""),
         _ => (number(0), ""),
     };
-    // A text has no estimate, so it is always converted.
+    // The estimate of a text is NaN, so a text is always converted.
     if estimate.abs() < limit(call.ty)? / 2.0 {
         return None;
     }
     let result = call.eval(row).ok()?;
-    let fits = if call.ty.is_integer() {
-        (cast::to_float(&result, call.ty) - estimate).abs() < 1.0 + estimate.abs() * ROUNDING
-    } else {
-        result != Value::Null
-    };
-    if fits {
+    if fits(&result, call.ty, estimate) {
         return None;
     }
+    let sign = if estimate < 0.0 { -1 } else { 1 };
+    let (ty, closest) = match call.ty {
+        SqlType::Decimal(_, scale) => {
+            let units = decimal::pow10(MAX_DIGITS)? - 1;
+            (SqlType::Decimal(MAX_DIGITS, scale), decimal::pack(i128::from(sign) * units))
+        }
+        _ => (SqlType::BigInt, Value::Int(sign * i64::MAX)),
+    };
+    let wide = Expression { ty, ..call.clone() }.eval(row).ok();
+    let widened = wide.filter(|value| fits(value, ty, estimate)).unwrap_or(closest);
     let texts = operands.iter().zip(args).map(|(value, arg)| cast::to_text(value, arg.ty));
-    let calculation = Vec::from_iter(texts).join(symbol);
-    let result = if result == Value::Null { "null".into() } else { result.to_string() };
-    Some(format!("{calculation} does not fit {}, and becomes {result}", call.ty))
+    let mut calculation = Vec::from_iter(texts).join(symbol);
+    if *operation == Operation::Negate {
+        calculation = format!("-({calculation})");
+    }
+    let problem = format!("{calculation} does not fit {}, and becomes {result}", call.ty);
+    Some(Overflowing { widened, problem })
+}
+
+fn fits(result: &Value, ty: SqlType, estimate: f64) -> bool {
+    /// The share by which a float can differ from the exact result, with a wide margin.
+    const ROUNDING: f64 = 1e-9;
+    if ty.is_integer() {
+        (cast::to_float(result, ty) - estimate).abs() < 1.0 + estimate.abs() * ROUNDING
+    } else {
+        *result != Value::Null
+    }
 }

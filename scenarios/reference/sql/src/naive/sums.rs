@@ -81,6 +81,10 @@ pub(super) struct ExactSum {
     magnitude: u128,
 }
 
+fn fits(units: i128, integer: SqlType) -> bool {
+    i128::from(integer.wrap(units as i64)) == units
+}
+
 impl ExactSum {
     pub(super) fn add(&mut self, cell: &Cell, exists: &Truth) {
         let Some(bounds) = cell.exact().map(|value| [value; 2]).or_else(|| cell.bounds()) else {
@@ -103,17 +107,21 @@ impl ExactSum {
         is_exact.then_some(self.low)
     }
 
+    /// Whether a bound of a sum of integers is outside its type.
+    pub(super) fn can_wrap(&self, ty: SqlType) -> bool {
+        ty.is_integer() && !(fits(self.low, ty) && fits(self.high, ty))
+    }
+
     pub(super) fn total(&self, ty: SqlType, origin: &Origin) -> Cell {
         const OVERFLOW: u128 = 10_u128.pow(38);
         let ExactSum { low, high, magnitude } = *self;
-        let fits = |units: i128| !ty.is_integer() || i128::from(ty.wrap(units as i64)) == units;
         match low == high {
             true if low.unsigned_abs() >= OVERFLOW && magnitude < u128::MAX => NULL,
             // A decimal stays null if it overflows on the way.
             _ if magnitude >= OVERFLOW => Cell::any(origin),
             true if ty.is_integer() => Cell::Exact(ty.wrap(low as i64).into()),
             true => Cell::Exact(decimal::pack(low)),
-            false if fits(low) && fits(high) => {
+            false if !self.can_wrap(ty) => {
                 Cell::between(decimal::pack(low), decimal::pack(high), origin)
             }
             false => Cell::any(origin),

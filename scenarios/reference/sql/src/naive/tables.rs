@@ -20,7 +20,6 @@ use stormglass_sql_syntax::TextRange;
 use super::context::{Context, Evaluated, Inputs, Moment, can_wait};
 use super::formula::{Formula, clock_reading};
 use super::grid::Grid;
-use super::overflow::can_overflow;
 use crate::cell::{Cell, OpenCause, Origin};
 use crate::line::{Arrival, Lane, Line};
 use crate::table_input::{InputChange, TableInput, physical_columns};
@@ -131,7 +130,7 @@ impl<'a> TableReader<'a> {
             if let Some(computed) = &table.computed[at]
                 && (!table.used[at]
                     || !computed.is_deterministic()
-                    || computed.any_part(&can_overflow)
+                    || computed.any_part(&|part| context.database.on_overflow.is_risky(part))
                     || computed.reads_column(&is_open))
             {
                 let on_overflow = context.database.on_overflow.clone();

@@ -34,7 +34,7 @@ use super::reach::PatternIndex;
 use super::result_keys::{repeated_keys, result_keys};
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
-use crate::batch_result::{BatchResult, ClockRange, OpenCause, Overflow, RowCounts};
+use crate::batch_result::{BatchResult, ClockRange, OpenCause, RowCounts};
 use crate::naive::SinkQuery;
 use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
@@ -133,12 +133,12 @@ impl<'a> InputComparison<'a> {
         self.evaluate(&sink.query)
     }
 
-    /// Returns the first overflow that reaches the result of a sink. If the search is too large,
-    /// that is the `first` one of all.
-    pub fn overflow_in_result(&self, sink: &SinkOracle, first: Overflow) -> Option<Overflow> {
+    /// Counts the rows of a sink that would differ if no number overflowed its type.
+    pub fn overflowed_rows(&self, sink: &SinkOracle) -> u64 {
         let mut query = sink.query.clone();
-        query.leaves_overflows_open = true;
-        self.evaluate(&query).map_or(Some(first), |batch_result| batch_result.overflow())
+        query.widens_overflows = true;
+        let actual = self.batch_result(sink).unwrap_or_default();
+        actual.rows_altered(self.evaluate(&query).ok().as_ref())
     }
 
     fn evaluate(&self, query: &SinkQuery) -> Result<BatchResult, String> {

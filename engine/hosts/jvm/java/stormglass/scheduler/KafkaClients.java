@@ -12,6 +12,8 @@ import stormglass.jvm.Patches;
  */
 final class KafkaClients {
     private static final String COMMON = "org.apache.kafka.common.";
+    private static final String INTERCEPTORS =
+            "org.apache.kafka.clients.producer.internals.ProducerInterceptors";
 
     static void install(Patches patches) {
         Agent.instead(
@@ -31,7 +33,12 @@ final class KafkaClients {
             return null;
         });
         installLog(patches);
-        ProducerRefusals.install(patches);
+        // No broker sees a record that the producer refuses, and the client does not log it.
+        patches.before(INTERCEPTORS, "onSendError\\(", call -> {
+            if (call[3].getClass().getName().equals(COMMON + "errors.RecordTooLargeException")) {
+                Events.note("refused", Events.encode((String) invoke(call[1], "topic")));
+            }
+        });
     }
 
     /** Gives the shared libraries a no-op logger, patched so that it still prints errors. */

@@ -84,7 +84,6 @@ public final class Main {
                 begin(first, Long.parseLong(words[2]));
                 FileCalls.ONE.begin(Events.decode(words[3]));
                 DatabaseLink.reset();
-                ProducerRefusals.reset();
             }
             case "database" -> DatabaseLink.configure(words);
             case "at" -> Scheduler.now = first;
