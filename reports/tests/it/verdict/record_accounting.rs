@@ -148,10 +148,17 @@ fn a_number_that_does_not_fit_its_type_is_a_hazard_if_the_result_needs_it() {
         "SELECT k, v FROM t WHERE k * k <> 7",
         "SELECT k, CAST(v AS TINYINT) FROM t WHERE CAST(v AS TINYINT) = v",
         "SELECT k, CAST(COALESCE(CAST(v AS DECIMAL(2, 0)), 99) AS INT) FROM t",
-        "SELECT k, TRY_CAST(v AS DECIMAL(2, 0)) FROM t",
+        "SELECT k, CAST(TRY_CAST(v AS DECIMAL(2, 0)) AS INT) FROM t",
     ] {
         assert_says(&with_numbers("fitting", "INT", "BIGINT", query).shell(&run), 0, "none lost");
     }
+}
+
+#[test]
+fn an_overflow_that_needs_generated_rows_is_named_and_passes() {
+    let insert = "INSERT INTO o SELECT u.k, t.v * 2 FROM t, u";
+    let folder = two_tables("joined-overflow", insert, &[row(1, 2_000_000_000, 1)]);
+    assert_says(&folder.shell(&format!("{RUN_SCRIPT} --set fault=[]")), 0, "altered (overflow)");
 }
 
 #[test]

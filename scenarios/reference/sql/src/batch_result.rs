@@ -59,10 +59,12 @@ pub struct QueryLosses {
     pub has_unknown_wraps: bool,
     /// The call of the first one, and its value and remedy.
     pub first_sum: Option<(TextRange, String)>,
-    /// The first other number that overflows, whether or not the result needs it.
-    pub overflow: Option<Overflow>,
-    /// Number of rows that such numbers alter. Counted only for the user's own data.
-    pub overflowed_rows: u64,
+    /// The first other number that overflows at each place, whether or not the result needs it.
+    pub overflows: Vec<Overflow>,
+    /// Number of rows that such numbers alter, and one that does. Only if the user gives data.
+    pub overflowed_rows: Option<(u64, Overflow)>,
+    /// Whether the result has those rows only with the generated tables.
+    pub overflow_needs_generated_rows: bool,
     /// Number of all rows of the result.
     pub rows: u64,
     /// Number of rows that the `NOT NULL` enforcer drops.

@@ -21,6 +21,7 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_plan::job::{Insert, WrittenQuery};
 use stormglass_sql_plan::physical::facts::{OverCallSite, PlannedJob, PlannedSink};
 use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
+use stormglass_sql_syntax::TextRange;
 
 use self::context::{Context, Database, Inputs, Moment};
 use self::overflow::OnOverflow;
@@ -69,7 +70,9 @@ pub struct SinkQuery {
     on_conflict: Option<OnConflict>,
     clock: Option<ClockRange>,
     pub(crate) gaps: InputGaps,
-    pub(crate) widens_overflows: bool,
+    /// Set for [`OnOverflow::Widen`].
+    widens_overflows: bool,
+    unwidened: Option<TextRange>,
 }
 
 impl SinkQuery {
@@ -90,12 +93,18 @@ impl SinkQuery {
             clock: None,
             gaps: InputGaps::default(),
             widens_overflows: false,
+            unwidened: None,
         }
     }
 
     #[must_use]
     pub fn with_clock(&self, clock: ClockRange) -> SinkQuery {
         SinkQuery { clock: Some(clock), ..self.clone() }
+    }
+
+    /// Returns the query in which numbers overflow only at the place `except`.
+    pub(crate) fn widened(&self, except: Option<&TextRange>) -> SinkQuery {
+        SinkQuery { widens_overflows: true, unwidened: except.cloned(), ..self.clone() }
     }
 
     /// Returns the batch result of the sink. `inputs` has an entry for each table of the job.
@@ -116,7 +125,7 @@ impl SinkQuery {
             internal_tables.any(|table| self.gaps.removed.contains_key(&table.name));
         database.event_time_calls = &self.event_time_calls;
         if self.widens_overflows {
-            database.on_overflow = OnOverflow::Widen;
+            database.on_overflow = OnOverflow::Widen { except: self.unwidened.clone() };
         }
         let mut lines = Vec::new();
         for insert in &self.inserts {

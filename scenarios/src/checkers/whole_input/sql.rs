@@ -326,7 +326,7 @@ impl<'a> SqlCheck<'a> {
     /// input. An overflow counts only if it reaches the result.
     fn own_losses(&self, oracle: &SinkOracle, total: &QueryLosses) -> QueryLosses {
         let has_losses = total.wrapped_sums + total.null_rows > 0
-            || total.overflow.is_some()
+            || !total.overflows.is_empty()
             || total.has_unknown_wraps;
         let mut input = self.run.partitions();
         if !has_losses || !input.iter().any(|partition| self.is_own(partition)) {
@@ -344,8 +344,13 @@ impl<'a> SqlCheck<'a> {
         if has_generated && let Ok(batch_result) = own.batch_result(oracle) {
             losses = batch_result.losses;
         }
-        if losses.overflow.is_some() {
+        if !losses.overflows.is_empty() {
             losses.overflowed_rows = own.overflowed_rows(oracle);
+        }
+        // The user's number may reach a calculation only through a join with generated rows.
+        if has_generated && losses.overflowed_rows.is_none() && !total.overflows.is_empty() {
+            losses.overflowed_rows = self.whole.overflowed_rows(oracle);
+            losses.overflow_needs_generated_rows = true;
         }
         losses
     }

@@ -348,12 +348,11 @@ impl Collector<'_> {
         if own_losses.has_unknown_wraps {
             self.uncounted.push(OutcomeRule::WrappedSums);
         }
-        if let Some(Overflow { location, problem }) = &own_losses.overflow {
-            let place = script.map(|script| format!("in {}, ", script.place(location)));
+        if let Some((rows, Overflow { location, problem })) = own_losses.overflowed_rows.clone() {
+            let place = script.map(|script| format!("in {}, ", script.place(&location)));
             let detail = Some(format!("{}{problem}; widen that type", place.unwrap_or_default()));
-            let rows = own_losses.overflowed_rows;
             let altered = RecordOutcome::new(OutcomeRule::Overflow, Altered, &sink.name, rows);
-            let is_own = true;
+            let is_own = !own_losses.overflow_needs_generated_rows;
             self.add_as(
                 RecordOutcome { detail, among: losses.rows.max(rows), ..altered },
                 is_own,

@@ -66,8 +66,12 @@ impl Formula {
             })
         });
         let is_deterministic = expression.is_deterministic();
+        let risky_calls = match &on_overflow {
+            OnOverflow::Widen { except: Some(except) } if except == location => Vec::new(),
+            _ => on_overflow.risky_calls(&expression),
+        };
         Formula {
-            risky_calls: on_overflow.risky_calls(&expression),
+            risky_calls,
             on_overflow,
             expression,
             columns: columns.take(),
@@ -100,12 +104,12 @@ impl Formula {
         let OnOverflow::Note(losses) = &self.on_overflow else {
             return self.eval_widened(cells).map_or(cell, |(widened, _)| widened);
         };
-        if losses.borrow().overflow.is_none()
+        if losses.borrow().overflows.iter().all(|known| known.location != self.location)
             && let Some((widened, problem)) = self.eval_widened(cells)
             && widened != cell
         {
             let location = self.location.clone();
-            losses.borrow_mut().overflow = Some(Overflow { location, problem });
+            losses.borrow_mut().overflows.push(Overflow { location, problem });
         }
         cell
     }

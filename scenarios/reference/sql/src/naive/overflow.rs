@@ -13,6 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 use stormglass_sql_functions::{cast, decimal};
+use stormglass_sql_syntax::TextRange;
 
 use crate::batch_result::QueryLosses;
 
@@ -21,9 +22,10 @@ const MAX_DIGITS: u8 = 38;
 /// What an evaluation does with a number that overflows.
 #[derive(Clone, Debug)]
 pub(super) enum OnOverflow {
-    /// It computes as Flink does, and notes the first one.
+    /// It computes as Flink does, and notes the first one at each place.
     Note(Rc<RefCell<QueryLosses>>),
-    Widen,
+    /// It keeps the true value, except at one place of the script.
+    Widen { except: Option<TextRange> },
 }
 
 /// A call whose result does not fit its type.
@@ -68,7 +70,7 @@ impl OnOverflow {
 
     /// Whether a value can exceed its own type.
     const fn has_wide_operands(&self) -> bool {
-        matches!(self, OnOverflow::Widen)
+        matches!(self, OnOverflow::Widen { .. })
     }
 
     /// Whether a cast can lose a number, also in a part of a nested value.
@@ -128,7 +130,7 @@ pub(super) fn widen(
     let (tested, others) = args.split_at(tested_arguments(operation, args));
     let args = tested.iter().cloned().chain(others.iter().map(|arg| widen(arg, row, problems)));
     let call = Expression::call(operation.clone(), args.collect(), expression.ty);
-    if OnOverflow::Widen.is_risky(&call)
+    if (OnOverflow::Widen { except: None }).is_risky(&call)
         && let Some(Overflowing { widened, problem }) = find(&call, row)
     {
         problems.push(problem);

@@ -34,7 +34,7 @@ use super::reach::PatternIndex;
 use super::result_keys::{repeated_keys, result_keys};
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
-use crate::batch_result::{BatchResult, ClockRange, OpenCause, RowCounts};
+use crate::batch_result::{BatchResult, ClockRange, OpenCause, Overflow, RowCounts};
 use crate::naive::SinkQuery;
 use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
@@ -133,12 +133,18 @@ impl<'a> InputComparison<'a> {
         self.evaluate(&sink.query)
     }
 
-    /// Counts the rows of a sink that would differ if no number overflowed its type.
-    pub fn overflowed_rows(&self, sink: &SinkOracle) -> u64 {
-        let mut query = sink.query.clone();
-        query.widens_overflows = true;
-        let actual = self.batch_result(sink).unwrap_or_default();
-        actual.rows_altered(self.evaluate(&query).ok().as_ref())
+    /// Counts the rows of a sink that would differ if no number overflowed its type, and returns
+    /// an overflow that matters. `None` if no row would.
+    pub fn overflowed_rows(&self, sink: &SinkOracle) -> Option<(u64, Overflow)> {
+        let actual = self.batch_result(sink).ok()?;
+        let widened = self.evaluate(&sink.query.widened(None)).ok();
+        let rows = actual.rows_altered(widened.as_ref());
+        let (last, others) = actual.losses.overflows.split_last().filter(|_| rows > 0)?;
+        let matters = |overflow: &&Overflow| {
+            let alone = self.evaluate(&sink.query.widened(Some(&overflow.location)));
+            alone.is_ok_and(|alone| alone.rows_altered(widened.as_ref()) > 0)
+        };
+        Some((rows, others.iter().find(matters).unwrap_or(last).clone()))
     }
 
     fn evaluate(&self, query: &SinkQuery) -> Result<BatchResult, String> {
