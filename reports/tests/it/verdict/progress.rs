@@ -92,6 +92,15 @@ fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
 }
 
 #[test]
+fn a_deployment_that_never_runs_does_not_move_open_transactions() {
+    let folder = Folder::new("rescaled-twice");
+    let case = include_str!("../../../../tests/cases/progress/rescaled-while-down.case.json");
+    folder.write("job.case.json", case);
+    let report = flat(&folder.shell("stormglass replay job.case.json --recorded").out);
+    assert!(report.contains("virtual time passed"), "{report}");
+}
+
+#[test]
 fn uploads_avoid_a_store_that_cannot_reach_its_peers() {
     let folder = Folder::new("store-apart");
     let case =

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
+use stormglass_api::topology::Topology;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Observation;
 use stormglass_connectors::part_files::PartFileSettings;
@@ -41,10 +42,19 @@ pub(crate) const TRANSACTION_LOG_DAMAGED: Excuse = Excuse {
 #[derive(Clone, Debug)]
 pub(crate) struct OldTransactionChecker {
     dataflow: Arc<Dataflow>,
-    /// Transactions that have not ended, each with its last pre-commit.
-    prepared: BTreeMap<(TaskId, Generation, CheckpointId), Witness>,
+    /// Transactions that have not ended, by the task that must end them.
+    prepared: BTreeMap<(TaskId, Generation, CheckpointId), Prepared>,
     /// Time at which the coordinators decided to start each generation.
     granted_at: SortedMap<Generation, Instant>,
+}
+
+#[derive(Clone, Debug)]
+struct Prepared {
+    /// The last pre-commit.
+    witness: Witness,
+    /// The task that has made it, in its own `topology`.
+    task: TaskId,
+    topology: Arc<Topology>,
 }
 
 impl OldTransactionChecker {
@@ -62,7 +72,7 @@ impl OldTransactionChecker {
     /// `restored_in` was granted.
     fn on_restored(&self, task: TaskId, restored_in: Generation, event: &mut CheckedEvent<'_>) {
         let Some(&granted_at) = self.granted_at.get(&restored_in) else { return };
-        for (&(writer, generation, _), &prepared) in &self.prepared {
+        for (&(writer, generation, _), &Prepared { witness: prepared, .. }) in &self.prepared {
             if writer == task && generation < restored_in && prepared.at < granted_at {
                 let sink = self.dataflow.topology.component_of(task).id;
                 let finding = ClusterFinding::TransactionLeft { task, generation };
@@ -89,10 +99,12 @@ impl Checker for OldTransactionChecker {
         if start.restored.is_none() {
             return;
         }
-        let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
-        for ((task, generation, checkpoint), witness) in old.prepared {
-            self.prepared
-                .extend(numbers.task(task).map(|heir| ((heir, generation, checkpoint), witness)));
+        // A deployment in between has not restored them, so its parallelism does not matter.
+        for ((_, generation, checkpoint), prepared) in old.prepared {
+            let numbers = Renumbering { old: &prepared.topology, new: &self.dataflow.topology };
+            if let Some(heir) = numbers.task(prepared.task) {
+                self.prepared.insert((heir, generation, checkpoint), prepared);
+            }
         }
     }
 
@@ -104,7 +116,9 @@ impl Checker for OldTransactionChecker {
             Observation::PreCommitted { task, generation, checkpoint, .. }
                 if self.is_checked(task) =>
             {
-                self.prepared.insert((task, generation, checkpoint), **event);
+                let topology = Arc::clone(&self.dataflow.topology);
+                let prepared = Prepared { witness: **event, task, topology };
+                self.prepared.insert((task, generation, checkpoint), prepared);
             }
             Observation::Published { task, generation, checkpoint, .. }
             | Observation::TransactionAborted {
