@@ -16,9 +16,10 @@ use super::checker::RunDescription;
 pub(crate) mod acking;
 pub(crate) mod barriers;
 mod changelog;
+pub(crate) mod lost_records;
 pub(crate) mod mechanism;
 mod message_counts;
-pub(crate) mod record_account;
+mod record_account;
 pub(crate) mod record_sets;
 
 use mechanism::RecoveryChecker;

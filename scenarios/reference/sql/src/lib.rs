@@ -5,7 +5,7 @@
 //! * [`naive`] evaluates the syntax tree of a query over a [`table_input`]. Its result is a
 //!   [`batch_result`] of expected rows. Each row is a `line`, which may be optional. A `cell` is
 //!   *open* (allows several values) where the query does not determine it, as with ties or the
-//!   clock.
+//!   clock. It also finds each `overflow` of a number.
 //! * [`run_oracle`] compares the sinks of a run with their batch results.
 //! * [`schedule`] runs a job without a cluster.
 //! * [`flink_defects`] runs parts of a job, to find the Flink defects that an input triggers.
@@ -22,6 +22,7 @@ mod cell;
 pub mod flink_defects;
 mod line;
 pub mod naive;
+mod overflow;
 pub mod run_oracle;
 pub mod schedule;
 mod select;

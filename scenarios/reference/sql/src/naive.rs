@@ -24,10 +24,10 @@ use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
 use stormglass_sql_syntax::TextRange;
 
 use self::context::{Context, Database, Inputs, Moment};
-use self::overflow::OnOverflow;
 use crate::batch_result::{BatchResult, ClockRange, NoBatchResult, QueryLosses};
 use crate::cell::OpenCause;
 use crate::line::Line;
+use crate::overflow::OnOverflow;
 use crate::table_input::{InputGaps, ReadOrder, TableInput, TableRecords};
 
 mod changelogs;
@@ -44,7 +44,6 @@ mod matcher;
 mod names;
 mod order;
 mod over;
-mod overflow;
 mod partitions;
 mod patterns;
 mod queries;

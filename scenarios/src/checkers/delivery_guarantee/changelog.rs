@@ -38,7 +38,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use super::mechanism::RecoveryChecker;
 use crate::checkers::checker::RunDescription;
-use crate::checkers::delivery_guarantee::record_account::LostRecords;
+use crate::checkers::delivery_guarantee::lost_records::LostRecords;
 use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };

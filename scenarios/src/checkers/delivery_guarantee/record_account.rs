@@ -3,11 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_api::ids::{ComponentId, Partition, Root};
+use stormglass_api::ids::{Partition, Root};
 use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_verdict::finding::Finding;
-use stormglass_verdict::report::Findings;
 
 use super::mechanism::RecoveryChecker;
 use crate::outcome::record_outcomes::RecordAccount;
@@ -30,30 +28,6 @@ fn first_receivers(topology: &Topology, partition: Partition) -> Vec<(&Component
         }
     }
     receivers
-}
-
-/// The committed records that have no effect in a component.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LostRecords {
-    pub(crate) component: ComponentId,
-    pub(crate) roots: Vec<Root>,
-}
-
-impl LostRecords {
-    /// Reports them, if there are any. The finding lists only a few, so all go into the evidence.
-    pub(crate) fn report(self, dataflow: &Dataflow, findings: &mut Findings) {
-        const MAX_LISTED_RECORDS: usize = 5;
-        if self.roots.is_empty() {
-            return;
-        }
-        let finding = Finding::RecordsWithoutEffect {
-            component: self.component,
-            records: self.roots.len() as u64,
-            first: self.roots.iter().take(MAX_LISTED_RECORDS).copied().collect(),
-        };
-        findings.report(dataflow.subject_of(self.component), finding, []);
-        findings.reported.evidence.add(self);
-    }
 }
 
 impl RecordAccount {

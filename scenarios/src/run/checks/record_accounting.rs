@@ -23,7 +23,7 @@ use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
 use crate::checkers::Checkers;
-use crate::checkers::delivery_guarantee::record_account::LostRecords;
+use crate::checkers::delivery_guarantee::lost_records::LostRecords;
 use crate::outcome::account::Identity;
 use crate::outcome::record_outcomes::OutcomeEffect::{Altered, Lost, Repeated};
 use crate::outcome::record_outcomes::{

@@ -19,10 +19,10 @@ use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
-use super::overflow::OnOverflow;
 use crate::batch_result::{ClockRange, NoBatchResult, QueryLosses};
 use crate::cell::{Cell, OpenCause};
 use crate::line::Line;
+use crate::overflow::OnOverflow;
 use crate::table_input::{TableInput, TableRecords};
 
 pub(super) type Evaluated<T> = Result<T, NoBatchResult>;

@@ -12,11 +12,11 @@ use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::TextRange;
 
-use super::overflow::{self, OnOverflow};
 use super::ranges::WideCall;
 use crate::batch_result::{ClockRange, Overflow};
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible, combinations};
 use crate::line::Truth;
+use crate::overflow::{self, OnOverflow};
 
 /// A bound expression, prepared for evaluation over cells.
 #[derive(Clone, Debug)]

@@ -24,7 +24,7 @@ use stormglass_reference::history::{ExecutionEntry, History};
 use stormglass_verdict::finding::{Finding, TupleId};
 use stormglass_verdict::report::Findings;
 
-use crate::checkers::delivery_guarantee::record_account::LostRecords;
+use crate::checkers::delivery_guarantee::lost_records::LostRecords;
 use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };

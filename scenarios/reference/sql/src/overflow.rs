@@ -21,7 +21,7 @@ const MAX_DIGITS: u8 = 38;
 
 /// What an evaluation does with a number that overflows.
 #[derive(Clone, Debug)]
-pub(super) enum OnOverflow {
+pub(crate) enum OnOverflow {
     /// It computes as Flink does, and notes the first one at each place.
     Note(Rc<RefCell<QueryLosses>>),
     /// It keeps the true value, except at one place of the script.
@@ -29,7 +29,7 @@ pub(super) enum OnOverflow {
 }
 
 /// A call whose result does not fit its type.
-pub(super) struct Overflowing {
+pub(crate) struct Overflowing {
     /// The true result, or the closest value of the widest type.
     widened: Value,
     problem: String,
@@ -49,7 +49,7 @@ fn limit(ty: SqlType) -> Option<f64> {
 
 impl OnOverflow {
     /// Whether the outermost operation of an expression can overflow.
-    pub(super) fn is_risky(&self, call: &Expression) -> bool {
+    pub(crate) fn is_risky(&self, call: &Expression) -> bool {
         let Node::Call(operation, args) = &call.node else { return false };
         let is_decimal = matches!(call.ty, SqlType::Decimal(..));
         let can_overflow = match operation {
@@ -91,7 +91,7 @@ impl OnOverflow {
     }
 
     /// Returns the risky parts of an expression.
-    pub(super) fn risky_calls(&self, expression: &Expression) -> Vec<Expression> {
+    pub(crate) fn risky_calls(&self, expression: &Expression) -> Vec<Expression> {
         let Node::Call(operation, args) = &expression.node else { return Vec::new() };
         let unguarded = args.iter().skip(tested_arguments(operation, args));
         let mut calls = Vec::from_iter(unguarded.flat_map(|arg| self.risky_calls(arg)));
@@ -121,7 +121,7 @@ fn without_casts(expression: &Expression) -> &Expression {
 }
 
 /// Replaces each part that overflows on this row by its widened value, and describes those parts.
-pub(super) fn widen(
+pub(crate) fn widen(
     expression: &Expression,
     row: &[Value],
     problems: &mut Vec<String>,
@@ -156,7 +156,7 @@ fn find_in_parts(value: &Value, from: SqlType, to: SqlType) -> Option<Overflowin
 }
 
 /// Returns the overflow of a risky call, if it has one on this row.
-pub(super) fn find(call: &Expression, row: &[Value]) -> Option<Overflowing> {
+pub(crate) fn find(call: &Expression, row: &[Value]) -> Option<Overflowing> {
     let Node::Call(operation, args) = &call.node else { return None };
     let operand = |arg: &Expression| arg.eval(row).ok().filter(|value| *value != Value::Null);
     let operands: SmallVec<Value, 2> = args.iter().map(operand).collect::<Option<_>>()?;
