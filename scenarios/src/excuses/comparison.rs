@@ -20,7 +20,7 @@ pub struct ExactState(pub Name);
 pub struct UnknownRepeats {
     /// The name of the sink.
     pub sink: Name,
-    /// What the verdict then says.
+    /// The reason that the inconclusive verdict gives.
     pub reason: InconclusiveReason,
 }
 
@@ -41,8 +41,7 @@ pub struct DeadLetters {
 #[derive(Debug, PartialEq, Eq)]
 pub struct SameWithoutRestores(pub Name);
 
-/// What this sink writes legally depends on order or time, and it has written as many rows as it
-/// must.
+/// A sink whose writes legally depend on order or time, and whose number of rows is right.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SameRowCount(pub Name);
 
@@ -53,7 +52,7 @@ pub struct UnstableSink {
     pub sink: Name,
     /// Whether that run lacks rows that no changed row replaces.
     pub loses_rows: bool,
-    /// What the verdict then says.
+    /// The reason that the inconclusive verdict gives.
     pub reason: InconclusiveReason,
 }
 

@@ -19,12 +19,12 @@ use crate::batch_result::QueryLosses;
 
 const MAX_DIGITS: u8 = 38;
 
-/// What an evaluation does with a number that overflows.
+/// The treatment of a number that overflows.
 #[derive(Clone, Debug)]
 pub(crate) enum OnOverflow {
-    /// It computes as Flink does, and notes the first one at each place.
+    /// Computes as Flink does, and notes the first one at each place.
     Note(Rc<RefCell<QueryLosses>>),
-    /// It keeps the true value, except at one place of the script.
+    /// Keeps the true value, except at one place of the script.
     Widen { except: Option<TextRange> },
 }
 

@@ -5,7 +5,7 @@ use stormglass_runner::difference::AnomalyCounts;
 use super::Invariant;
 use crate::evidence::AnyValue;
 
-/// What verdicts, excuses and campaigns need to know about the bug of an application.
+/// The bug of an application, as verdicts, excuses and campaigns see it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApplicationBug {
     /// The invariant that it violates.
