@@ -1,14 +1,12 @@
 //! Finds the decimals of records that are too large for their columns. Flink's formats read such a
 //! value as null, without an error.
 
-use stormglass_api::component::{Outcome, Record};
+use stormglass_api::component::Record;
 use stormglass_api::value::Value;
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::SqlType;
 
 use super::Table;
-use crate::json::JsonFormat;
-use crate::{FormatColumn, error};
 
 /// A table, and copies of it that read larger numbers in place of its decimals.
 #[derive(Debug)]
@@ -48,33 +46,6 @@ impl<'a> DecimalCheck<'a> {
             (0..row.len()).find(|at| is_needed(*at) && lacks_part(&row[*at], &wide_row[*at]))
         });
         Some(&self.table.columns[position?])
-    }
-}
-
-/// Checks that the `row` of a line has kept each decimal. The record that is made from the row
-/// would not show the loss.
-pub(super) fn check_decimals(
-    format: &JsonFormat,
-    columns: &[FormatColumn],
-    line: &str,
-    row: &[Value],
-) -> Outcome {
-    if !row.iter().zip(columns).any(|(value, column)| can_lack_decimal(value, column.ty)) {
-        return Ok(());
-    }
-    let widened = columns.iter().map(|column| FormatColumn {
-        ty: replace_decimals(column.ty, SqlType::Double),
-        ..column.clone()
-    });
-    let wide_row = format.parse_row(&Vec::from_iter(widened), line)?;
-    match (0..row.len()).find(|at| lacks_part(&row[*at], &wide_row[*at])) {
-        Some(at) => {
-            let FormatColumn { name, ty, .. } = &columns[at];
-            error(format!(
-                "`{name}` does not fit {ty}: write a smaller number, or widen the column"
-            ))
-        }
-        None => Ok(()),
     }
 }
 

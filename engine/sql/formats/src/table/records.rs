@@ -18,7 +18,6 @@ use super::Table;
 use super::description::{ChangelogMode, ColumnOrigin, TableConnector};
 use super::metadata::MetadataColumn;
 use super::metadata::path_of;
-use super::overflow::check_decimals;
 use super::record_parts::{KIND_COLUMN, KeyPart};
 use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
@@ -456,7 +455,6 @@ impl TableCodec<'_> {
         let [(_, row)] = &mut rows[..] else {
             return error("it is not one JSON object");
         };
-        check_decimals(&format, &columns, line, row)?;
         let name = row.pop().filter(|name| *name != Value::Null);
         let kind = name.map_or(Ok(RowKind::Insert), |name| kind_named(&name))?;
         Ok(table.encode(kind, row)?.arriving_at(arrival))
