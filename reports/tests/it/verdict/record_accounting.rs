@@ -134,6 +134,16 @@ fn a_number_that_does_not_fit_its_type_is_a_hazard_if_the_result_needs_it() {
     assert_says(&huge.shell(&run), 1, "`v` does not fit DECIMAL(38, 0)");
     let unread = with_numbers("unread", "DECIMAL(4,2)", "INT", "SELECT k, k FROM t");
     assert_says(&unread.shell(&run), 0, "none lost");
+    for key_options in [
+        "'key.format' = 'json', 'key.fields' = 'k'",
+        "'key.format' = 'csv', 'key.fields' = 'v', 'value.fields-include' = 'EXCEPT_KEY'",
+    ] {
+        let keyed = with_numbers("keyed", "DECIMAL(4,2)", "DOUBLE", all);
+        let script = keyed.read("job.sql").replace("'format'", &format!("{key_options}, 'format'"));
+        keyed.write("job.sql", &script);
+        assert_says(&keyed.shell(&run), 1, "`v` does not fit DECIMAL(4, 2)");
+        assert_says(&keyed.shell(&format!("{run} --allow overflow")), 0, "1 row altered");
+    }
     let shares = with_numbers("shares", "INT", "INT", "SELECT 1, SUM(k * k) FROM t");
     assert_says(&shares.shell(&format!("{run} --allow overflow=50%")), 1, "maximum is 0");
     for query in [

@@ -455,6 +455,7 @@ impl TableCodec<'_> {
         let [(_, row)] = &mut rows[..] else {
             return error("it is not one JSON object");
         };
+        let table = table.keep_overflows(&format, &columns, line, row)?;
         let name = row.pop().filter(|name| *name != Value::Null);
         let kind = name.map_or(Ok(RowKind::Insert), |name| kind_named(&name))?;
         Ok(table.encode(kind, row)?.arriving_at(arrival))
