@@ -18,7 +18,7 @@ use stormglass_runner::verdict::Verdict;
 use stormglass_topologies::Registry;
 
 use crate::page::Terminal;
-use crate::{cli, kinds};
+use crate::{cli, kinds, new_process};
 
 /// Asserts that every case in a folder still passes.
 ///
@@ -26,6 +26,10 @@ use crate::{cli, kinds};
 /// If there is no case, or if one fails again or no longer tests anything.
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
+    let registry = &new_process::enter(registry.clone());
+    if new_process::is_waiting() {
+        return;
+    }
     let kinds = kinds::all(registry, &Default::default());
     let options = cli::parse(&kinds, ["stormglass", "replay", "."]).expect("the line is valid");
     // The cases are part of the crate that runs them.

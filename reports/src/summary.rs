@@ -158,6 +158,7 @@ impl Report<'_> {
                             | Finding::UpgradeHarmed { .. }
                             | Finding::NoCheckpoints { .. }
                             | Finding::Harm { .. }
+                            | Finding::FaultsChangeRows { .. }
                     )
                 });
                 let harms = harms.map(|harm| self.names().finding(harm)).collect();

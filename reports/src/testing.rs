@@ -19,11 +19,11 @@
 //!
 //! [`Simulation::load`] takes the input, the cluster and the faults from a scenario file instead.
 //!
-//! If a seed fails, the test fails at this line. Its message explains the failure and ends with the
-//! command that runs the saved case again in the same test:
+//! If a seed fails, the test fails at this line. Its message explains the shrunk failure, and ends
+//! with the command that runs the saved case again in the same test:
 //!
 //! ```text
-//! STORMGLASS_REPLAY=stormglass-runs/parcels-13.case.json cargo test parcels_survive_faults
+//! STORMGLASS_REPLAY=stormglass-runs/parcels-13.min.case.json cargo test parcels_survive_faults
 //! ```
 //!
 //! The replay also prints a timeline, and writes an HTML report next to the case.
@@ -55,15 +55,18 @@ use stormglass_verdict::finding::Invariant;
 
 use crate::command::result::CommandResult;
 use crate::command::{case_setup, run_arguments};
-use crate::files::hosts::Hosts;
+use crate::files::hosts::{Hosts, comparing_rows};
 use crate::files::{self, Files};
 use crate::kinds::classify::Kind;
 use crate::kinds::cluster::export::OutputArgs;
+use crate::new_process::{self, test_name};
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::{Report, obligations, snapshot};
 use crate::{cli, kinds, panics, shell};
 
+mod failure;
+mod input;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -97,10 +100,11 @@ pub struct Simulation {
     files: Files,
     registry: Registry,
     bugs: Vec<String>,
-    /// `None` saves no case.
-    cases_dir: Option<PathBuf>,
+    cases_dir: PathBuf,
     /// Whether the topology was given as a value, and so is in no other registry.
     owns_topology: bool,
+    /// The topics whose records the test has given.
+    topics: Vec<input::GivenTopic>,
     policy: Policy,
 }
 
@@ -115,6 +119,12 @@ pub struct TestRun {
     /// The kind and the message of each warning.
     warnings: Vec<(String, String)>,
     obligations: Obligations,
+    simulation: Simulation,
+    setup: Setup,
+    /// The line of the report with the place of a panic; empty without one.
+    panic_line: String,
+    /// Whether the run is that of a saved case.
+    is_replay: bool,
 }
 
 impl Simulation {
@@ -146,9 +156,10 @@ impl Simulation {
             name: name.to_string(),
             scenario: Arc::new(scenario),
             files,
-            registry,
+            registry: comparing_rows(registry),
+            topics: Vec::new(),
             bugs: Vec::new(),
-            cases_dir: Some(RUNS_FOLDER.into()),
+            cases_dir: RUNS_FOLDER.into(),
             owns_topology: false,
             policy: Policy::default(),
         }
@@ -160,7 +171,8 @@ impl Simulation {
         if let Some(topology) = self.registry.get(&self.name).filter(|_| self.owns_topology) {
             registry = registry.with_topology(topology);
         }
-        Simulation { registry: registry.with_hosts(), ..self }
+        let registry = new_process::enter(comparing_rows(registry.with_hosts()));
+        Simulation { registry, ..self }
     }
 
     /// Plants a bug in the engine, to check that the test fails. See `list --bugs` for all
@@ -181,7 +193,7 @@ impl Simulation {
     /// Sets the folder in which failing cases are saved; `stormglass-runs` by default.
     #[must_use]
     pub fn cases_into(self, folder: impl Into<PathBuf>) -> Simulation {
-        Simulation { cases_dir: Some(folder.into()), ..self }
+        Simulation { cases_dir: folder.into(), ..self }
     }
 
     /// Runs one seed, or the case that [`REPLAY`] names. If an invariant is violated, it saves a
@@ -194,12 +206,17 @@ impl Simulation {
         self.run_with(seed, RowRecording::All, true)
     }
 
-    /// As [`run`](Self::run), but it neither saves nor replays a case. This is for a caller that
-    /// repeats its failures itself, as proptest does.
+    /// As [`run`](Self::run), for a property test, which shrinks and repeats its failures itself.
+    /// Each failure replaces the saved case, so the smallest stays.
+    ///
+    /// # Errors
+    /// The short report, if the run violates an invariant or does not finish.
     #[track_caller]
-    pub fn run_without_case(&self, seed: u64) -> TestRun {
-        let simulation = Simulation { cases_dir: None, ..self.clone() };
-        or_panic(simulation.try_run(seed, RowRecording::All, true))
+    pub fn run_as_property(&self, seed: u64) -> Result<TestRun, String> {
+        let registry = new_process::for_property_test(self.registry.clone());
+        let simulation = Simulation { registry, ..self.clone() };
+        let run = or_panic(simulation.try_run(seed, RowRecording::All, false));
+        if run.outcome.passes_or_is_vacuous() { Ok(run) } else { Err(run.brief_report()) }
     }
 
     #[track_caller]
@@ -214,27 +231,30 @@ impl Simulation {
     /// not compared, is written to standard error once, also if the test passes.
     ///
     /// # Panics
-    /// If a seed violates an invariant, with the report and the command that replays the case. Also
+    /// If a seed violates an invariant, with its shrunk run and the command that replays the case. Also
     /// if the job fails for good in a seed, more than 5 % of the seeds reach no verdict, or none
     /// exercises a declared fault, expected result, threshold or `sometimes`.
     #[track_caller]
     pub fn passes(&self, seeds: Range<u64>) {
+        if new_process::is_waiting() {
+            return;
+        }
         let is_replay = or_panic(self.replay_case()).is_some();
         let mut inconclusive_message = format!("there is no seed in {seeds:?}");
         let (mut any_passed, mut warned) = (false, BTreeSet::new());
         let (mut exercised, mut undecided) = (Obligations::default(), Vec::new());
         for seed in seeds.clone() {
-            let TestRun { outcome, page, warnings, obligations, .. } =
-                self.run_with(seed, RowRecording::First, false);
+            let run = self.run_with(seed, RowRecording::First, false);
+            let TestRun { outcome, page, warnings, obligations, .. } = &run;
             for (name, sentence) in warnings {
-                if warned.insert(name) {
+                if warned.insert(name.clone()) {
                     note!("warning: seed {} of {}: {sentence}", outcome.seed, self.name);
                 }
             }
-            exercised.merge(obligations);
+            exercised.merge(obligations.clone());
             let mut reasons = outcome.findings.inconclusive_reasons.iter();
             if outcome.verdict.is_failure() || reasons.any(|why| why.cause == Cause::JobFailed) {
-                panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name);
+                panic!("seed {} of {} failed\n\n{}", outcome.seed, self.name, run.shrunk_report());
             } else if outcome.verdict == Verdict::Passed {
                 any_passed = true;
             } else if outcome.passes_or_is_vacuous() {
@@ -286,6 +306,7 @@ impl Simulation {
         let html = path.with_extension("").with_extension("html");
         let outputs = OutputArgs { html: Some(html.clone()), ..OutputArgs::default() };
         let (outcome, files) = outputs.run(setup.clone())?;
+        let outcome = outcome.unless_rule_is_invalid()?;
         let command = replay_command(path);
         let mut report = Report::of_run(&setup, &outcome, &command);
         report.terminal = Terminal::NONE;
@@ -297,7 +318,18 @@ impl Simulation {
         let page = result.text + &result.notes;
         let warnings = report.warnings();
         let history = snapshot::history(&report);
-        Ok(TestRun { outcome, page, history, warnings, obligations: Obligations::default() })
+        let (obligations, simulation) = (Obligations::default(), self.clone());
+        Ok(TestRun {
+            outcome,
+            page,
+            history,
+            warnings,
+            obligations,
+            simulation,
+            setup,
+            panic_line: String::new(),
+            is_replay: true,
+        })
     }
 
     fn try_run(
@@ -310,52 +342,67 @@ impl Simulation {
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.record.rows, setup.record.recovery_time) = (rows, recovery_time);
         setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
-        let (mut outcome, panic) = panics::capture_panics(|| setup.clone().run());
-        if self.cases_dir.is_some() {
-            add_trace_of_wrong_values(&setup, &mut outcome);
-        }
+        let (outcome, panic) = panics::capture_panics(|| setup.clone().run());
+        let mut outcome = outcome.unless_rule_is_invalid()?;
+        add_trace_of_wrong_values(&setup, &mut outcome);
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
-        let rerun_command = match (&self.cases_dir, outcome.violations()) {
-            (Some(folder), [_, ..]) => {
-                replay_command(&self.save_case(folder, &setup.scenario, &outcome)?)
-            }
-            (Some(_), []) if !self.owns_topology => {
-                shell::command(&run_arguments(&self.name, seed, settings, &self.bugs))
-            }
-            _ => test_command(),
+        let rerun_command = if !outcome.violations().is_empty() {
+            let path = self.case_path(&setup.scenario, &outcome);
+            self.save_case(&path, Case::new(&setup.scenario, &outcome)?, &setup.scenario)?;
+            replay_command(&path)
+        } else if self.owns_topology {
+            test_command()
+        } else {
+            shell::command(&run_arguments(&self.name, seed, settings, &self.bugs))
         };
         let mut report = Report::of_run(&setup, &outcome, &rerun_command);
         report.terminal = Terminal::NONE;
-        let panic = panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
-        let mut page = report.page().text(report.terminal) + &panic;
+        let panic_line =
+            panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
+        let mut page = report.page().text(report.terminal) + &panic_line;
         if outcome.verdict != Verdict::Passed {
             page = with_options_in_tests(&page);
         }
         let warnings = report.warnings();
         let history = snapshot::history(&report);
         let obligations = obligations::of_run(&self.scenario, &setup, &outcome);
-        Ok(TestRun { outcome, page, history, warnings, obligations })
+        let simulation = self.clone();
+        Ok(TestRun {
+            outcome,
+            page,
+            history,
+            warnings,
+            obligations,
+            simulation,
+            setup,
+            panic_line,
+            is_replay: false,
+        })
+    }
+
+    fn case_path(&self, scenario: &Scenario, outcome: &RunOutcome) -> PathBuf {
+        self.cases_dir.join(files::case_path(scenario, outcome).file_name().unwrap_or_default())
     }
 
     fn save_case(
         &self,
-        folder: &Path,
+        path: &Path,
+        mut case: Case,
         scenario: &Scenario,
-        outcome: &RunOutcome,
-    ) -> Result<PathBuf, Diagnostic> {
-        let path = files::case_path(scenario, outcome);
-        let path = folder.join(path.file_name().unwrap_or_default());
-        let mut case = Case::new(scenario, outcome)?;
+    ) -> Result<(), Diagnostic> {
+        // The process that has started this one has the case, and may be reading it.
+        if new_process::is_waiting() {
+            return Ok(());
+        }
         files::copies::add_to(&mut case, scenario, &self.files, &self.registry);
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
-        let arguments = run_arguments(&self.name, outcome.seed, settings, &[]);
+        let arguments = run_arguments(&self.name, case.plan.run_seed(), settings, &[]);
         let kinds = kinds::all(&self.registry, &Default::default());
         let options = cli::parse(&kinds, ["stormglass".into()].into_iter().chain(arguments));
         let job = JobReference::new(&options.unwrap_or_default(), &self.name, &scenario.name);
         let written =
-            job.write_case(&path, &files::case_text(case, Kind::of_scenario(scenario).name()));
-        written.map_err(|error| Diagnostic::new(&error.path, error.message))?;
-        Ok(path)
+            job.write_case(path, &files::case_text(case, Kind::of_scenario(scenario).name()));
+        written.map_err(|error| Diagnostic::new(&error.path, error.message))
     }
 }
 
@@ -393,12 +440,7 @@ fn replay_command(case: &Path) -> String {
 
 fn test_command() -> String {
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
-    format!("cargo test{release} {}", test_name()).trim_end().to_string()
-}
-
-/// The test harness names each thread after its test, except when it runs on a single thread.
-fn test_name() -> String {
-    std::thread::current().name().filter(|name| *name != "main").unwrap_or_default().into()
+    format!("cargo test{release} {}", test_name().unwrap_or_default()).trim_end().to_string()
 }
 
 #[track_caller]

@@ -32,6 +32,7 @@
 //!   which `observer` passes to the [`checkers`], the [`metrics`] and `protocol_state`. The
 //!   checkers consult the oracles of [`stormglass_reference`], and report the findings of
 //!   [`stormglass_verdict`]. Only the table of [`excuses`] lets a violation pass.
+//! * [`rules`] evaluates the user's own rules about rows.
 //! * [`outcome`] is the result of a run, and a [`trace`] records the path of each record through
 //!   the job.
 //!
@@ -46,5 +47,6 @@ pub mod metrics;
 pub(crate) mod observer;
 pub mod outcome;
 pub(crate) mod protocol_state;
+pub mod rules;
 pub mod run;
 pub mod trace;

@@ -13,6 +13,7 @@ use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::raft::Term;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation};
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{PaceSource, ProtocolPhases, ProtocolRole, Threshold};
 use stormglass_reference::epochs::ReopenedWindow;
 use stormglass_sim::hash::Digest;
@@ -86,6 +87,9 @@ pub struct RunOutcome {
     /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
     #[serde(skip)]
     pub checks: Vec<CheckFacts>,
+    /// The error of a rule that cannot be evaluated, which also makes the run inconclusive.
+    #[serde(skip)]
+    pub rule_error: Option<Diagnostic>,
     /// The warnings that have not become a hazard or a reason to be inconclusive.
     #[serde(skip)]
     pub warnings: Vec<Warning>,
@@ -723,6 +727,7 @@ impl RunOutcome {
             | Assumed::Sink { sink: name, .. }
             | Assumed::OpenRows { sink: name, .. }
             | Assumed::Volatile { sink: name, .. }
+            | Assumed::UnstableRows { sink: name }
             | Assumed::EndOfInput { sink: name, .. } = assumed
             {
                 *name = format!("{job}/{name}");

@@ -83,7 +83,10 @@ pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
 pub use checks::warnings::component_name;
 pub use inspect::assumptions::stubs;
 pub use inspect::endless::{ReleasedRows, SpareTasks, add_stuck_rows, states_partitions};
+pub use inspect::memory::{self, NewProcess};
 pub use reference_runs::branches::FaultBranches;
+pub use reference_runs::fault_free::FaultFreeRuns;
+pub use reference_runs::stable_rows::StableTable;
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
 pub use trial::trunk::Trunk;
 

@@ -85,7 +85,7 @@ mod bundle;
 mod topology;
 
 pub use bundle::BundlePolicy;
-pub use topology::{TopologyHarness, TopologySnapshot};
+pub use topology::{SavedComponent, TopologyHarness, TopologySnapshot};
 
 /// A tuple that the bolt under test has emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -73,6 +73,7 @@ use crate::value::Value;
 
 pub mod builder;
 pub mod calls;
+pub mod rules;
 pub mod stream;
 #[cfg(test)]
 mod tests;
@@ -421,6 +422,7 @@ pub struct Topology {
     pub(super) commutative: bool,
     pub(super) commutative_outputs: bool,
     pub(super) whole_input: Option<Arc<dyn WholeInput>>,
+    pub(super) rules: rules::Rules,
     pub(super) bytes_per_key: Option<Size>,
     /// Name and partition count of each topic, in the order of partition numbers.
     pub(super) topics: Vec<(SmolStr, u16)>,
@@ -441,6 +443,18 @@ impl Topology {
     pub fn with_planted_bugs(&self, bugs: &[PlantedBug]) -> Topology {
         let mut copy = self.clone();
         copy.components.iter_mut().for_each(|component| component.planted_bugs = bugs.to_vec());
+        copy
+    }
+    /// Returns the user's rules about the rows of the job.
+    pub fn rules(&self) -> &rules::Rules {
+        &self.rules
+    }
+    /// Returns a copy in which one bolt has other code, which must declare the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_bolt(&self, id: ComponentId, bolt: Box<dyn Bolt>) -> Topology {
+        let mut copy = self.clone();
+        copy.components[usize::from(id.0)].kind = ComponentKind::Bolt(bolt);
         copy
     }
     /// Returns a copy in which each bolt has the code and states of the same-named bolt in `other`.

@@ -31,6 +31,9 @@ use crate::report::json::{ResultJson, SinkJson};
 use crate::report::{Page, PagePart};
 use crate::text::page::Terminal;
 
+/// The file with the generated input in the folder of `--snapshot`.
+pub const SNAPSHOT_INPUT: &str = "generated.txt";
+
 /// The result of a step of a command.
 pub type Result<T> = std::result::Result<T, CommandError>;
 /// Callback that receives the progress of shrinking, and can stop it.
@@ -371,7 +374,7 @@ pub trait Run {
         if let Some(invariant) = header.invariant {
             let signature =
                 Signature { invariant, component: header.component.unwrap_or_default() };
-            row.failures.push(RunFailure { signature, sentence });
+            row.failures.push(RunFailure { signature, sentence, rows: None });
         } else if verdict == Verdict::Inconclusive {
             row.inconclusive = Some(InconclusiveSummary::new("", "", sentence));
         }
@@ -430,6 +433,16 @@ pub trait Run {
     fn details(&self) -> Map<String, Value> {
         Map::new()
     }
+    /// As [`Run::rows_snapshot`], without the values on which runs without faults disagree.
+    fn stable_rows_snapshot(&self) -> String {
+        self.rows_snapshot()
+    }
+
+    /// Returns the contents of [`SNAPSHOT_INPUT`], if the run has generated its input.
+    fn generated_input(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the final rows for `--snapshot`, one on each line.
     fn rows_snapshot(&self) -> String {
         let mut text = String::new();

@@ -52,10 +52,9 @@ pub fn clusters() -> impl Strategy<Value = Cluster> {
 ///
 /// # Errors
 /// Fails the case with the report if the run violates an invariant or does not finish, as when a
-/// bolt fails on a record in each attempt.
+/// bolt fails on a record in each attempt. The smallest such run is saved as a case.
 pub fn check(simulation: &Simulation, seed: u64) -> Result<TestRun, TestCaseError> {
-    let run = simulation.run_without_case(seed);
-    if run.outcome.passes_or_is_vacuous() { Ok(run) } else { Err(TestCaseError::fail(run.page)) }
+    simulation.run_as_property(seed).map_err(TestCaseError::fail)
 }
 
 #[cfg(test)]

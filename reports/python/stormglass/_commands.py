@@ -43,6 +43,7 @@ class Stormglass:
         *,
         inputs: Mapping[str, Rows] | None = None,
         expected: Mapping[str, Rows] | None = None,
+        always: str | Iterable[str] = (),
         snapshot: File | None = None,
         seed: int = 0,
         faults: bool | Sequence[str] = True,
@@ -54,7 +55,8 @@ class Stormglass:
 
         The seed chooses the faults. Set `faults` to `False`, or to a list of `--fault` values.
         A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
-        sinks, in any order. `snapshot` is a folder with the rows and the history that the run must
+        sinks, in any order, or a SELECT that computes them. `always` has queries that must be true
+        after each commit. `snapshot` is a folder with the rows and the history that the run must
         have.
         """
         if expected is not None and len(expected) == 0:
@@ -62,6 +64,7 @@ class Stormglass:
         arguments = ["run", *([] if job is None else [os.fspath(job)]), "--seed", str(seed)]
         arguments += self._input_options(_by_table("inputs", inputs))
         arguments += self._expect_options(_by_table("expected", expected))
+        arguments += _always_options(always)
         if faults is not True:
             for line in [faults] if isinstance(faults, str) else faults or ["none"]:
                 arguments += ["--fault", line]
@@ -83,12 +86,13 @@ class Stormglass:
         *,
         inputs: Mapping[str, Rows] | None = None,
         expected: Mapping[str, Rows] | None = None,
+        always: str | Iterable[str] = (),
         allow: Iterable[str] = (),
         options: Sequence[str] = (),
         verdict: Verdict | None = None,
     ) -> Result:
         """Tests a script or a project: searches for hazards, and runs it as `run` does."""
-        arguments = ["check", os.fspath(project)]
+        arguments = ["check", os.fspath(project), *_always_options(always)]
         return self._test(arguments, inputs, expected, _common_options(allow, options), verdict)
 
     def review(
@@ -98,12 +102,13 @@ class Stormglass:
         *,
         inputs: Mapping[str, Rows] | None = None,
         expected: Mapping[str, Rows] | None = None,
+        always: str | Iterable[str] = (),
         allow: Iterable[str] = (),
         options: Sequence[str] = (),
         verdict: Verdict | None = None,
     ) -> Result:
         """Checks a change: its rows, its savepoints, and the hazards that are new."""
-        arguments = ["review", os.fspath(old), os.fspath(new)]
+        arguments = ["review", os.fspath(old), os.fspath(new), *_always_options(always)]
         return self._test(arguments, inputs, expected, _common_options(allow, options), verdict)
 
     def upgrade(
@@ -214,6 +219,11 @@ def _by_table(argument: str, tables: Mapping[str, Rows] | None) -> Mapping[str, 
     if tables is not None and not isinstance(tables, Mapping):
         raise TypeError(f"`{argument}` is a {type(tables).__name__}: write {{'TABLE': rows}}")
     return tables or {}
+
+
+def _always_options(always: str | Iterable[str]) -> Iterator[str]:
+    for query in [always] if isinstance(always, str) else always:
+        yield from ["--always", query]
 
 
 def _common_options(allow: Iterable[str], options: Sequence[str]) -> list[str]:

@@ -17,7 +17,8 @@ use stormglass_harness::exit::CommandError;
 use stormglass_harness::help::heading;
 use stormglass_inputs::rows::NO_ROWS;
 use stormglass_multilang::Programs;
-use stormglass_sim::settings::{SettingsTree, suggest};
+use stormglass_runner::rule::is_query;
+use stormglass_sim::settings::{SettingsTree, SettingsValue, suggest};
 use stormglass_sql_plan::FlinkVersion;
 use stormglass_topologies::Registry;
 
@@ -39,10 +40,18 @@ pub struct ScriptArgs {
     #[arg(long = "input", value_name = "TABLE=FILE", value_parser = input)]
     #[arg(help_heading = heading::JOB)]
     pub inputs: Vec<(String, PathBuf)>,
-    /// Expect a sink's final rows, as JSON lines or `none`; may be repeated
+    /// Expect a sink's final rows: a file, `none` or a SELECT; may be repeated
+    ///
+    /// The file has JSON lines. The query computes the rows from the input.
     #[arg(long = "expect", value_name = "SINK=FILE", value_parser = input)]
     #[arg(help_heading = heading::VERDICT)]
     pub expected: Vec<(String, PathBuf)>,
+    /// State a rule that must hold after each commit; may be repeated
+    ///
+    /// SQL is a query over the visible rows of the sinks, and over the input. Its first column must
+    /// never be false: 'SELECT SUM(delta) = 0 FROM entries'. 'NAME: ' before it names the rule.
+    #[arg(long, value_name = "SQL", help_heading = heading::VERDICT)]
+    pub always: Vec<String>,
     /// State what holds for all records of a table; may be repeated
     ///
     /// Write 'TABLE: never deleted', 'TABLE: at most 20s late' or 'TABLE: equal id are equal rows'
@@ -282,9 +291,13 @@ impl ScriptArgs {
             add(&format!("--input {table}={}", file.display()), setting);
         }
         for (sink, file) in &self.expected {
-            let path = if file == Path::new(NO_ROWS) { NO_ROWS.into() } else { relative(file) };
-            let setting = Override::at(&["expected-rows", sink], path);
-            add(&format!("--expect {sink}={}", file.display()), setting);
+            let text = file.display().to_string();
+            let argument = format!("--expect {sink}={text}");
+            let rows = if text == NO_ROWS || is_query(&text) { text } else { relative(file) };
+            add(&argument, Override::at(&["expected-rows", sink], rows));
+        }
+        if !self.always.is_empty() {
+            add("--always", Override::new("always", self.always.write()));
         }
         if let Some(release) = self.flink_version.as_deref()
             && sets_version

@@ -11,13 +11,13 @@ use crate::command::studies::sweep::SweepArgs;
 /// Returns the ids of the options that a command, such as `import jar`, does not use.
 fn unused_by(command: &str) -> Vec<&'static str> {
     const FLUX: &[&str] = &["filter", "env_filter"];
-    const VERDICT: &[&str] = &["expected", "allowed", "audit", "facts"];
+    const VERDICT: &[&str] = &["expected", "always", "allowed", "audit", "facts"];
     const JAR: &[&str] = &["class", "replace", "arguments", "stubs", "idempotency_key"];
     const JVM: &[&str] = &["class_path", "database", "backend", "allow_access"];
     match command {
         "check" => [FLUX, JAR].concat(),
         "review" | "import jar" => FLUX.to_vec(),
-        "advise" => vec!["expected", "audit"],
+        "advise" => vec!["expected", "always", "audit"],
         "import failures" => [FLUX, VERDICT, JAR, JVM, &["flink"]].concat(),
         "import flink" | "new" | "list" | "generate" => vec!["flink", "allow_programs"],
         _ => Vec::new(),

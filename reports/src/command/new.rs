@@ -7,8 +7,12 @@ use std::path::Path;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::case_file;
+use stormglass_harness::job::SNAPSHOT_INPUT;
+use stormglass_inputs::records::rows_to_store;
+use stormglass_runner::stored::Format;
 
 use crate::command::result::{CommandResult, Error};
+use crate::files::load_scenario;
 use crate::files::version;
 use crate::shell;
 
@@ -217,7 +221,11 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
         (args.storm, &STORM),
     ];
     if let Some((_, template)) = plain.into_iter().find(|(is_chosen, _)| *is_chosen) {
-        return plain_project(folder, template);
+        let result = plain_project(folder, template)?;
+        if args.sql {
+            store_generated_rows(folder)?;
+        }
+        return Ok(result);
     }
     check_name(&name)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -249,6 +257,14 @@ fn plain_project(folder: &Path, template: &PlainTemplate) -> Result<CommandResul
     let folder = shell::quote(&folder.to_string_lossy());
     let text = format!("Created {contents}.\n\nNext, {environment}:\n  cd {folder}\n  {next}\n");
     Ok(CommandResult::plain(text))
+}
+
+/// Stores the input of the SQL template's snapshots, as `--accept` would have.
+fn store_generated_rows(folder: &Path) -> Result<(), Error> {
+    let (scenario, files) = load_scenario(&folder.join("job.sql").to_string_lossy(), &[])?;
+    let rows = rows_to_store(&scenario, 0, &|name| files.load(name))?;
+    let path = folder.join("tests/snapshots").join(SNAPSHOT_INPUT);
+    Ok(case_file::write(&path, &(Format::Snapshot.version_line() + &rows))?)
 }
 
 /// Returns the path and contents of each file of a new crate.

@@ -111,7 +111,8 @@ pub(crate) fn inputs(scenario: &Scenario) -> impl Iterator<Item = (&String, Opti
 /// Adds copies of the input files and expected rows of its `scenario` to a case. A shrunk case gets
 /// only the lines up to its last record.
 pub(crate) fn add_to(case: &mut Case, scenario: &Scenario, files: &Files, registry: &Registry) {
-    let names = inputs(scenario).map(|(name, _)| name).chain(scenario.expected_rows.values());
+    let names = inputs(scenario).map(|(name, _)| name).chain(scenario.expected_files());
+    let names = names.chain(&scenario.stored_rows);
     case.files = names.filter_map(|name| Some((name.clone(), copy(files, name, None)?))).collect();
     for (name, limit) in inputs(scenario)
         .filter(|_| case.shrunk.is_some() && case.input.is_some())

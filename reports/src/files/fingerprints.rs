@@ -32,7 +32,7 @@ pub(crate) fn saved_scenario(scenario: &Scenario, kind: &str) -> Result<SavedJob
 fn paths(scenario: &Scenario, depth: usize) -> Vec<PathBuf> {
     let (folder, topology) = (folder_of(scenario.origin.source()), &scenario.topology);
     let mut names = Vec::from_iter(copies::inputs(scenario).map(|(name, _)| name.clone()));
-    names.extend(scenario.expected_rows.values().cloned());
+    names.extend(scenario.expected_files().cloned());
     if let Some(jar) = topology.jar.as_ref().and_then(|jar| JarSettings::read(&jar.0).ok()) {
         names.extend(jar.stubs().filter_map(|(_, file)| file.map(String::from)));
         names.extend([jar.file].into_iter().chain(jar.class_path).chain(jar.database));

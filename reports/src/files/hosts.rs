@@ -7,6 +7,7 @@ use std::sync::Arc;
 use stormglass_flink_jobs::FlinkHost;
 use stormglass_multilang::Programs;
 use stormglass_multilang_jobs::MultilangHost;
+use stormglass_scenarios::run::FaultFreeRuns;
 use stormglass_scenarios::run::host::register;
 use stormglass_topologies::Registry;
 
@@ -38,6 +39,12 @@ pub trait Hosts: Sized {
     fn flink(&self) -> Option<&Path> {
         self.flink_host().folder.as_deref()
     }
+}
+
+/// Lets the runs of a registry compare the user's rows with those of runs without faults. The
+/// studies do without that, because they measure time.
+pub(crate) fn comparing_rows(registry: Registry) -> Registry {
+    registry.with_host(Arc::new(FaultFreeRuns::default()))
 }
 
 impl Hosts for Registry {

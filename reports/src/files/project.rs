@@ -21,6 +21,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_format::secrets::Secrets;
 use stormglass_multilang::Programs;
+use stormglass_runner::rule::is_query;
 use stormglass_sim::settings::{SettingsValue, TreeNode, suggest};
 use stormglass_sql_plan::{FlinkVersion, TableOption};
 use stormglass_sql_syntax::spelling;
@@ -246,8 +247,13 @@ impl Project {
         files.extend(file.functions.iter().map(|path| (Functions, path)));
         files.extend(self.sources.function_sources.iter().map(|path| (Functions, path)));
         files.extend(file.samples.iter().map(|(table, path)| (Sample(table.clone()), path)));
-        files.extend(file.expected.iter().map(|(sink, path)| (Expected(sink.clone()), path)));
         let mut hashers = BTreeMap::<_, DefaultHasher>::new();
+        for (sink, rows) in &file.expected {
+            match is_query(rows) {
+                true => rows.hash(hashers.entry(Expected(sink.clone())).or_default()),
+                false => files.push((Expected(sink.clone()), rows)),
+            }
+        }
         let mut unused = BTreeSet::new();
         for (path, reason) in &self.script.left_out {
             if [ONLY_QUERIES, NOT_NEEDED].contains(reason) {
@@ -363,8 +369,9 @@ impl Project {
                 }
             });
         }
-        for (sink, path) in &file.expected {
-            settings.push(Override::at(&["expected-rows", sink], self.relative(path)));
+        for (sink, rows) in &file.expected {
+            let rows = if is_query(rows) { rows.clone() } else { self.relative(rows) };
+            settings.push(Override::at(&["expected-rows", sink], rows));
         }
         // With `--flink`, the installed release applies instead of the one found in the files.
         let found = self.found_release.as_deref().filter(|_| registry.flink().is_none());

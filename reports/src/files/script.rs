@@ -13,7 +13,8 @@ use stormglass_topologies::Registry;
 /// Setting that `--flink` stands for.
 pub(crate) const ON_FLINK: &str = "topology.engine=flink";
 /// Setting that adds random faults to a script in a campaign.
-pub(crate) const RANDOM_FAULTS: &str = r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}}]"#;
+pub(crate) const RANDOM_FAULTS: &str =
+    r#"chaos=[{swarm={kinds="2%..25%",each="1..3"}},{commit-steps={}}]"#;
 
 /// Returns the scenario that a script implies.
 pub(super) fn implied_scenario(

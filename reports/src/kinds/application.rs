@@ -63,8 +63,17 @@ const JAR_OPTIONS: [&str; 7] = [
 const COMMAND_OPTIONS: [&str; 3] = ["program", "ports", "loaded_files"];
 const STORM_OPTIONS: [&str; 2] = ["storm", "tuples"];
 /// Ids of the options that all applications share with the jobs of the simulated cluster.
-const SHARED_OPTIONS: [&str; 7] =
-    ["inputs", "database", "stubs", "idempotency_key", "allowed", "logs", "all"];
+const SHARED_OPTIONS: [&str; 9] = [
+    "inputs",
+    "always",
+    "expected",
+    "database",
+    "stubs",
+    "idempotency_key",
+    "allowed",
+    "logs",
+    "all",
+];
 
 pub(super) struct ApplicationKind {
     pub(super) kind: Kind,

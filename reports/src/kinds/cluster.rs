@@ -19,7 +19,7 @@ use stormglass_harness::case_file::CaseFile;
 use stormglass_harness::command::options::{Options, definitions};
 use stormglass_harness::command::project_file::IMPLYING;
 use stormglass_harness::help::heading;
-use stormglass_harness::job::{Case, Job, JobKind, Result};
+use stormglass_harness::job::{Case, Job, JobKind, Result, SNAPSHOT_INPUT};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::{Setup, Trunk};
 use stormglass_sim::time::Span;
@@ -35,7 +35,9 @@ use super::classify::{Classifier, Kind};
 use crate::cli::script::{ScriptArgs, configured};
 use crate::command::flink::check::verify_facts;
 use crate::command::result::CommandResult;
+use crate::files::hosts::comparing_rows;
 use crate::files::{self, Files};
+use crate::stderr::note;
 
 mod case;
 mod coverage;
@@ -110,7 +112,7 @@ impl ClusterKind {
     }
 
     fn context(&self, options: &Options) -> Context {
-        let registry = configured(&self.registry, options);
+        let registry = comparing_rows(configured(&self.registry, options));
         Context { kind: self.kind, registry, options: options.clone() }
     }
 
@@ -125,6 +127,7 @@ impl ClusterKind {
             &mut context.registry,
             options,
         )?;
+        given.extend(stored_rows_setting(options));
         let (registry, command) = (&context.registry, options.command.as_str());
         let mut settings = match command {
             "campaign" => variations(self.kind, options.is_given("flink")),
@@ -242,6 +245,14 @@ impl ClusterKind {
 /// Returns the settings with which `--fault` replaces all faults of a job, written and random.
 fn fault_settings(options: &Options) -> Result<Vec<Override>> {
     Ok(options.faults()?.into_iter().flat_map(fault_overrides).collect())
+}
+
+/// Returns the setting with which a run reads the input that its snapshots were accepted with.
+fn stored_rows_setting(options: &Options) -> Option<Override> {
+    let file = options.value::<PathBuf>("snapshot")?.join(SNAPSHOT_INPUT);
+    let path = std::path::absolute(&file).ok().filter(|path| path.exists())?;
+    note!("note: generated rows are read from {}; delete it for new ones", file.display());
+    Some(Override::at(&["stored-rows"], path.display().to_string()).with_origin("--snapshot"))
 }
 
 /// Whether a run of the scenario can be set up, which includes fitting its faults to its input.

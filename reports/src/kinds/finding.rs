@@ -84,7 +84,8 @@ impl JobKind for FindingKind {
                 SavedFinding::Upgrade(upgrade) => upgrade.new = FindingJob::new(&today),
             }
         }
-        Ok(Box::new(FindingCase { saved, recorded: file.header.clone(), registry }))
+        let recorded = file.header.clone();
+        Ok(Box::new(FindingCase { saved, recorded, registry, is_todays_job: job.is_some() }))
     }
 }
 
@@ -92,12 +93,15 @@ struct FindingCase {
     saved: SavedFinding,
     recorded: CaseHeader,
     registry: Registry,
+    is_todays_job: bool,
 }
 
 impl FindingCase {
     fn rerun(&self, detail: Detail) -> Result<Rerun> {
         Ok(match &self.saved {
-            SavedFinding::Check(hazard) => hazard.rerun(detail, &self.registry)?,
+            SavedFinding::Check(hazard) => {
+                hazard.rerun(detail, &self.registry, self.is_todays_job)?
+            }
             SavedFinding::Upgrade(upgrade) => upgrade.rerun(detail, &self.registry)?,
         })
     }

@@ -238,7 +238,9 @@ fn the_test_api_reads_each_format() {
     let project = Project::new();
     for (name, bytes) in samples() {
         let setting = input_setting("t", name.as_ref(), &project.write(name, &bytes));
-        let run = Simulation::set(&project.path("test.toml"), &[&setting]).run_without_case(0);
+        let run = Simulation::set(&project.path("test.toml"), &[&setting])
+            .cases_into(project.path("runs"))
+            .run(0);
         run.rows("o").assert_eq(&["0", "1", "2"]);
     }
 }

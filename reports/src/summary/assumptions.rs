@@ -28,6 +28,7 @@ pub(crate) fn scope(assumptions: &[Assumed]) -> String {
             Assumed::Setting { condition } => conditions.push(condition.as_str()),
             Assumed::EndOfInput { .. }
             | Assumed::Volatile { .. }
+            | Assumed::UnstableRows { .. }
             | Assumed::OpenRows { .. }
             | Assumed::NoRows { .. } => {}
         }
@@ -98,7 +99,7 @@ impl Report<'_> {
                 && rows == all
             {
                 clauses.push(format!("{sink} has rows only because the sample ends"));
-            } else if let Assumed::Volatile { .. } = assumed {
+            } else if let Assumed::Volatile { .. } | Assumed::UnstableRows { .. } = assumed {
                 clauses.push(self.names().assumption(assumed).1);
             }
         }

@@ -41,6 +41,7 @@ pub fn section(report: &Report<'_>) -> PagePart {
     let verdict = if report.misses_thresholds() { "Missed" } else { "Failed" };
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
+        Finding::FaultsChangeRows { rule, .. } => format!("Hazard: {rule}"),
         Finding::NoCheckpoints { .. } => "Hazard: no-checkpoints".to_string(),
         Finding::Harm { warning } => {
             format!("Hazard: {}", warning.allowance().unwrap_or(warning.name()))
@@ -61,6 +62,7 @@ pub fn section(report: &Report<'_>) -> PagePart {
     ));
     part.verbatim(witness_events(report, first));
     part.lines(names.wrong_rows(&first.finding));
+    part.lines(allowance(&first.finding));
     part.gap();
     for (other, others) in rest {
         let name = other.invariant().name();
@@ -69,6 +71,12 @@ pub fn section(report: &Report<'_>) -> PagePart {
     }
     add_options(report, &mut part);
     part
+}
+
+/// Returns the line with the option that accepts rows that faults change.
+pub(super) fn allowance(finding: &Finding) -> Option<(&'static str, String)> {
+    let Finding::FaultsChangeRows { rule, sink, .. } = finding else { return None };
+    Some(("remedy", format!("if that is intended, `--allow {rule}:{sink}` accepts it")))
 }
 
 /// Renders the events that prove a violation, in aligned columns.

@@ -33,6 +33,7 @@ pub(crate) fn of_run(job: &Scenario, setup: &Setup, outcome: &RunOutcome) -> Obl
         let subject = facts.subject.as_deref().unwrap_or_default();
         let (name, text) = match facts.check {
             CheckKind::ExpectedRows => (format!("expect:{subject}"), "the expected rows".into()),
+            CheckKind::Always => (format!("always:{subject}"), "the rule".into()),
             CheckKind::Thresholds => {
                 let limit = scenario.thresholds.iter().find(|limit| limit.metric.name() == subject);
                 (format!("threshold:{subject}"), limit.map(Text::print).unwrap_or_default())
@@ -61,7 +62,7 @@ pub(crate) fn of_run(job: &Scenario, setup: &Setup, outcome: &RunOutcome) -> Obl
     all.add("rows", declared, "any output", result);
     for sink in setup.topology.sinks().filter(|sink| sink.name != DEAD_LETTERS) {
         let has_rows = outcome.published.get(&*sink.name).is_some_and(|rows| *rows > 0);
-        let is_expected = scenario.expected_rows.contains_key(&*sink.name);
+        let is_expected = setup.expected.iter().any(|rows| rows.sink == sink.name);
         let result = unless(!has_rows && !is_expected, "it received no row");
         all.add(&format!("sink:{}", sink.name), Level::Guarantee, "rows in this sink", result);
     }
@@ -193,7 +194,7 @@ fn test_of(
         Repeatable => check(&[CheckKind::State, CheckKind::StateInFields]),
         OutputEqualsOracle => check(&[CheckKind::Outputs]),
         OperatorEqualsSpecification => check(&[CheckKind::Audit, CheckKind::SampledAudit]),
-        SameRows => check(&[CheckKind::SameRows]),
+        SameRows => check(&[CheckKind::SameRows, CheckKind::StableRows]),
         EqualsReference => check(&[CheckKind::ReferenceRun]),
         ViewEqualsTables => check(&[CheckKind::View]),
         ConsistentCut | VisibleOnlyWhenComplete | DurableFiles | CheckpointSchedule => {
@@ -233,6 +234,6 @@ fn test_of(
         LegalOrder | ReadOnce | NoStall | MemoryReleased | Progress | NoPanic | Hazard => {
             always(true)
         }
-        ExpectedRows | Threshold => None,
+        ExpectedRows | Always | Threshold => None,
     }
 }

@@ -58,6 +58,7 @@ impl Report<'_> {
         };
         facts.each("rescale", self.requested_rescales());
         facts.each("checked", self.expected_rows());
+        facts.each("checked", self.rules());
         facts.each("excused", permitted_violations(&self.outcome.findings));
         page.add(facts);
         page.extend(self.statement_outputs());
@@ -99,6 +100,7 @@ impl Report<'_> {
             Some(_) => "`explain` the saved case, to see the cause",
             None => "`shrink` the saved case, then `explain` it, to see the cause",
         });
+        part.each("shrunk", self.shrunk.as_ref().map(super::failure::describe_shrinkage));
         part.each("next", next);
         part
     }
@@ -108,6 +110,9 @@ impl Report<'_> {
         if matches!(finding, Finding::Harm { .. }) && self.outcome.verdict == Verdict::Hazard {
             // The first line has all that there is to say.
             return Some(Vec::new());
+        }
+        if let Some(remedy) = super::failure::allowance(finding) {
+            return Some([self.names().wrong_rows(finding), vec![remedy]].concat());
         }
         if let Finding::NoCheckpoints { .. } = finding {
             let remedy = checkpoints::remedy(self.scenario);
@@ -171,6 +176,15 @@ impl Report<'_> {
         let limit =
             if has_repeats { ", apart from the rows that replays have changed" } else { "" };
         (!sinks.is_empty()).then(|| format!("expected-rows of {}{limit}", join_with_and(&sinks)))
+    }
+
+    fn rules(&self) -> Option<String> {
+        let checks = self.outcome.checks.iter().filter(|_| self.outcome.verdict == Verdict::Passed);
+        let ran =
+            checks.filter(|check| check.check == CheckKind::Always && check.skipped.is_none());
+        let rules =
+            Vec::from_iter(ran.filter_map(|facts| Some(format!("`{}`", facts.subject.as_ref()?))));
+        (!rules.is_empty()).then(|| format!("{} after each commit", join_with_and(&rules)))
     }
 
     fn script_facts(&self, parsed: &ScenarioScript) -> PagePart {

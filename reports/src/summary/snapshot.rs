@@ -3,7 +3,9 @@
 //! A small change to a job should change few lines. Therefore column widths do not depend on the
 //! data, the history is ordered but has no timestamps, and its durations are rounded.
 
+use stormglass_inputs::rows::PublishedRow;
 use stormglass_scenarios::outcome::{FaultOutcome, RecoveryFacts, RunOutcome};
+use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 
 use super::recovery::PHASES;
@@ -13,18 +15,35 @@ use crate::text::{partition, recovery};
 
 /// Returns each row of the final table of each sink as one line, sorted by value.
 pub(crate) fn rows(outcome: &RunOutcome) -> String {
+    outcome.rows.iter().map(|sink| table_lines(&sink.sink, &sink.table())).collect()
+}
+
+/// As [`rows`], with the rows and fields on which runs without faults agree, if the job has such
+/// runs.
+pub(crate) fn stable_rows(setup: &Setup, outcome: &RunOutcome) -> String {
+    let Some(tables) = setup.stable_tables() else { return rows(outcome) };
     let mut out = String::new();
-    for sink in &outcome.rows {
-        let table = sink.table();
-        if table.is_empty() {
-            out += &format!("{} has no rows\n", sink.sink);
+    for table in tables {
+        if table.is_unstable {
+            out += &format!("{} differs between runs without faults\n", table.sink);
+            continue;
         }
-        for row in table {
-            // A value that is JSON itself can have line breaks between its tokens.
-            out += &format!("{} {}\n", sink.sink, row.json().replace(['\n', '\r'], " "));
+        if !table.left_out.is_empty() {
+            let fields = table.left_out.join(", ");
+            out += &format!("{} is without {fields}, which differ between runs\n", table.sink);
         }
+        out += &table_lines(&table.sink, &table.rows());
     }
     out
+}
+
+fn table_lines(sink: &str, table: &[PublishedRow]) -> String {
+    if table.is_empty() {
+        return format!("{sink} has no rows\n");
+    }
+    // A value that is JSON itself can have line breaks between its tokens.
+    let line = |row: &PublishedRow| format!("{sink} {}\n", row.json().replace(['\n', '\r'], " "));
+    table.iter().map(line).collect()
 }
 
 /// Returns the faults, operations, elections, restarts and recoveries in order, and the verdict.

@@ -152,7 +152,11 @@ impl TestRun {
     /// If the run has failed or not finished, the topology has no such sink, or a row is no `T`.
     #[track_caller]
     pub fn records<T: Data>(&self, sink: &str) -> Vec<T> {
-        assert!(self.outcome.passes_or_is_vacuous(), "the run has not passed\n\n{}", self.page);
+        assert!(
+            self.outcome.passes_or_is_vacuous(),
+            "the run has not passed\n\n{}",
+            self.shrunk_report()
+        );
         let (rows, mut records) = (self.rows(sink), Vec::new());
         let fields = Vec::from_iter(rows.fields.iter().map(|field| field.name.as_str().into()));
         for row in &rows {
@@ -182,9 +186,16 @@ impl TestRun {
         sink
     }
 
-    /// Returns the [rows](Self::rows) of all sinks as text: sorted, one per line, as JSON.
+    /// Returns the rows of all sinks as text: sorted, one per line, as JSON. They are those on which
+    /// runs without faults agree, so they change only with the job's behaviour.
+    ///
+    /// # Panics
+    /// If the run has violated an invariant, which these rows would not show.
+    #[track_caller]
     pub fn rows_snapshot(&self) -> String {
-        snapshot::rows(&self.outcome)
+        let has_failed = !self.outcome.violations().is_empty();
+        assert!(!has_failed, "the run has not passed\n\n{}", self.shrunk_report());
+        snapshot::stable_rows(&self.setup, &self.outcome)
     }
 
     /// Returns the text that `run --history` prints: each fault, election, restart and recovery in

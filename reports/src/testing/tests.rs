@@ -142,8 +142,8 @@ fn a_failure_names_the_line_and_is_replayed_in_its_test() {
     };
     let first = fail(None);
     assert!(first.contains("panicked at reports/src/testing/tests.rs:"), "{first}");
-    // The headline and the violation have the message. The panic hook must not add it again.
-    assert_eq!(first.matches("this word is too much").count(), 2, "{first}");
+    // The headline has the message. The panic hook must not add it again.
+    assert_eq!(first.matches("this word is too much").count(), 1, "{first}");
     assert!(first.contains("\npanic    reports/src/testing/tests.rs:"), "{first}");
 
     let command = first.lines().find_map(|line| line.split_once(REPLAY)).expect("it is printed");
@@ -152,6 +152,6 @@ fn a_failure_names_the_line_and_is_replayed_in_its_test() {
     let replayed = fail(Some(case));
     assert!(replayed.contains(".html\n") && replayed.len() > first.len(), "{replayed}");
     let files = std::fs::read_dir(&folder).expect("it was made");
-    assert_eq!(files.count(), 2, "a case and its page");
+    assert_eq!(files.count(), 3, "a case, its shrunk form and its page");
     std::fs::remove_dir_all(folder).expect("it was made here");
 }

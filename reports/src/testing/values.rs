@@ -1,32 +1,26 @@
-//! The parts of a simulation as Rust values: its input, its cluster and its faults. Each becomes
+//! The parts of a simulation as Rust values: its cluster and its faults. Each becomes
 //! keys of a scenario, so a case file records them like any other.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::typed::{self, Data};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Profile, Scenario};
 use stormglass_harness::case_file::RUNS_FOLDER;
-use stormglass_sim::settings::TreeKey;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
-use stormglass_studies::failure::case::Lines;
 use stormglass_topologies::Registry;
 
-use super::{Simulation, or_panic, test_name};
+use super::{Simulation, or_panic};
 use crate::files::Files;
-
-/// The time over which the records of a test arrive.
-const INPUT_SECONDS: usize = 8;
+use crate::new_process::{self, test_name};
 
 /// The scenario of [`Simulation::new`], after its name.
 const DEFAULTS: &str = r#"
 input = { rate = "100/s", words = { count = 800 } }
 fault = [{ at = "20%..80%", crash = { who = "worker" } }]
-chaos = [{ systems = {} }]
+chaos = [{ systems = {} }, { commit-steps = {} }]
 "#;
 
 fn default_text(name: &str) -> String {
@@ -157,46 +151,13 @@ impl Simulation {
     pub fn new(topology: TopologyBuilder) -> Simulation {
         let name = topology.name().to_string();
         let scenario = or_panic(Scenario::parse(&default_text(&name), &name));
-        let registry = Registry::default().with_topology(topology);
+        let registry = new_process::enter(Registry::default().with_topology(topology));
         let simulation = Simulation::of(&name, scenario, Files::Folder(".".into()), registry);
         // Several tests can simulate one topology.
-        let folder = Path::new(RUNS_FOLDER).join(test_name().replace("::", "-"));
+        let folder =
+            Path::new(RUNS_FOLDER).join(test_name().unwrap_or_default().replace("::", "-"));
         Simulation { owns_topology: true, ..simulation.cases_into(folder) }
             .machines(Cluster::default())
-    }
-
-    /// Sets the input. The records arrive at even intervals, the last one after about eight
-    /// seconds. Two partitions take turns, so their order is not that of the slice. A spout with a
-    /// parser of its own gets a string of one line as it is, and all else as JSON.
-    ///
-    /// # Panics
-    /// If there is no record, or JSON cannot represent one.
-    #[must_use]
-    #[track_caller]
-    pub fn input<T: Data>(self, records: &[T]) -> Simulation {
-        self.records("input", records)
-    }
-
-    /// As [`input`](Self::input), for a topic that a spout `reads`.
-    #[must_use]
-    #[track_caller]
-    pub fn topic<T: Data>(self, name: &str, records: &[T]) -> Simulation {
-        self.records(&format!("topics.{}", TreeKey(name)), records)
-    }
-
-    #[track_caller]
-    fn records<T: Data>(mut self, key: &str, records: &[T]) -> Simulation {
-        assert!(!records.is_empty(), "`{key}` needs at least one record");
-        let mut text = String::new();
-        for record in records {
-            text += &typed::to_line(record).unwrap_or_else(|error| panic!("`{key}`: {error}"));
-            text += "\n";
-        }
-        let (file, per_minute) = (format!("{key}.jsonl"), records.len() * 60 / INPUT_SECONDS);
-        let copies = Arc::new(BTreeMap::from([(file.clone(), Lines(text))]));
-        self.files = Files::Copies(copies, Box::new(self.files));
-        let pace = format!("rate = '{per_minute}/min', partitions = 2");
-        self.setting(&format!("{key}={{ {pace}, jsonl = {{ file = {file:?} }} }}"))
     }
 
     /// Sets the cluster.

@@ -7,19 +7,33 @@ use stormglass_api::value::Value;
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_cluster::observation::fact::Fact;
 use stormglass_flink_rules::HazardKind;
-use stormglass_runner::difference::with_copies;
+use stormglass_runner::difference::{RowDifference, with_copies};
 use stormglass_sim::node::NodeId;
 use stormglass_verdict::expectations::WrongState;
 use stormglass_verdict::finding::{Finding, MessageTemplate, RegisterCall};
 
 use crate::text::difference::{TableDiff, Wording, cells, excerpts};
 use crate::text::rows;
-use crate::text::words::{Names, amount, count, instant, plural, tuple};
+use crate::text::words::{Names, amount, count, instant, plural, span, tuple};
 
 /// Maximum number of listed differences from the expected rows.
 const MAX_LISTED_ROWS: usize = 10;
+/// Maximum number of listed rows of any other finding.
+const MAX_EXAMPLES: usize = 3;
 const POSITION_NOTE: &str =
     " (for a timer result, the offset is the input position at which the timer fired)";
+
+/// Lists the first rows that a commit has added or removed.
+fn committed_rows(commit: &RowDifference<String>) -> Vec<(&'static str, String)> {
+    let added = commit.unexpected.iter().map(|row| ("added", row.clone()));
+    let removed = commit.missing.iter().map(|row| ("removed", row.clone()));
+    let mut lines = Vec::from_iter(added.chain(removed));
+    if let more @ 1.. = lines.len().saturating_sub(MAX_EXAMPLES) {
+        lines.truncate(MAX_EXAMPLES);
+        lines.push(("", format!("… and {}", plural(more as u64, "more row"))));
+    }
+    lines
+}
 
 impl Names<'_> {
     /// Describes a checker's finding.
@@ -119,6 +133,22 @@ impl Names<'_> {
                 let numbers = rows::summarise_difference(difference);
                 format!("the table of {sink} differs from `{file}`: {numbers}")
             }
+            Finding::FaultsChangeRows { rule, sink, difference, cause } => {
+                let counts = difference.counts(0, |_| ());
+                format!("{rule}: a failure gives {} {counts}: {cause}", self.title(&sink.0))
+            }
+            Finding::RowsDependOnMemory { sink, bolts, difference } => format!(
+                "{bolts} keeps state in an `Arc` or a `static`, which a crash loses: a new process \
+                 gives {sink} {}; keep it in a state cell, such as `ValueState`",
+                difference.counts(0, |_| ())
+            ),
+            Finding::RuleViolated { rule, place, values, lasted, sink, .. } => {
+                let place = place.as_ref().map_or(String::new(), |place| format!(" ({place})"));
+                let values = values.as_ref().map_or(String::new(), |row| format!(", with {row}"));
+                let time =
+                    lasted.map_or("until the end".into(), |time| format!("for {}", span(time)));
+                format!("`{rule}`{place} is false after a commit to {sink}, {time}{values}")
+            }
             Finding::ThresholdUnknown { threshold, why } => {
                 let (bound, why) = (threshold.bound(), super::recovery::unknown_reason(*why));
                 format!("{} is unknown, threshold {bound}: {why}", threshold.metric)
@@ -191,17 +221,21 @@ impl Names<'_> {
     /// Lists the wrong rows that the sentence of a finding leaves out.
     pub(crate) fn wrong_rows(&self, finding: &Finding) -> Vec<(&'static str, String)> {
         let (sink, rows) = match finding {
-            Finding::RowsDiffer { sink, difference, .. } => (sink, difference),
+            Finding::RuleViolated { commit, .. } => return committed_rows(commit),
             Finding::Submitted { finding, .. } => return self.wrong_rows(finding),
             Finding::OperatorDiverged { .. } => return self.difference(finding).first().collect(),
+            _ if let Some(listed) = finding.listed_rows() => listed,
             _ => return Vec::new(),
         };
+        // The user has a file of the expected rows to correct, but no list of these.
+        let is_expectation = matches!(finding, Finding::RowsDiffer { .. });
+        let limit = if is_expectation { MAX_LISTED_ROWS } else { MAX_EXAMPLES };
         let [mut wrong, mut repeated] = [Wording::Expectation, Wording::Repetition]
             .map(|wording| TableDiff::of_texts(self.script, &sink.0, wording));
         with_copies(&rows.unexpected).for_each(|(row, copies)| wrong.add_text(row, copies));
         with_copies(&rows.missing).for_each(|(row, copies)| wrong.add_text(row, -copies));
         with_copies(&rows.repeated).for_each(|(row, copies)| repeated.add_text(row, copies));
-        [wrong, repeated].iter().flat_map(|diff| diff.lines(MAX_LISTED_ROWS)).collect()
+        [wrong, repeated].iter().flat_map(|diff| diff.lines(limit)).collect()
     }
 
     /// Whether the facts name a record, and a component that can get results of event-time timers.

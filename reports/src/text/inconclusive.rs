@@ -141,10 +141,13 @@ impl Names<'_> {
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 
-    /// Explains why state in the fields of bolts was not looked for, if a run needed that.
+    /// Explains why state outside the declared one was not looked for, if a run needed that.
     pub fn unchecked_fields(&self, outcome: &RunOutcome) -> Option<String> {
-        let why = self.skip_reason(outcome.skipped(CheckKind::StateInFields)?);
-        Some(format!("state in a field would go undetected: {why}"))
+        let (place, why) = match outcome.skipped(CheckKind::StateInFields) {
+            Some(why) => ("a field", why),
+            None => ("an `Arc` or a `static`", outcome.skipped(CheckKind::StateInMemory)?),
+        };
+        Some(format!("state in {place} would go undetected: {}", self.skip_reason(why)))
     }
 
     /// Returns the name of an assumption, and its sentence.
@@ -170,6 +173,10 @@ impl Names<'_> {
                 let reason = "which is nondeterministic";
                 ("volatile-parts", format!("{sink} is compared without `{parts}`, {reason}"))
             }
+            Assumed::UnstableRows { sink } => (
+                "unstable-rows",
+                format!("the rows of {sink} differ even without faults, and are not compared"),
+            ),
             Assumed::OpenRows { sink, cause } => (
                 "open-rows",
                 format!("the rows of {sink} differ from a run without faults, because {cause}"),

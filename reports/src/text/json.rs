@@ -137,7 +137,7 @@ pub fn violation(violation: &Violation, wording: &dyn Wording) -> Value {
     if let Some((_, counts)) = violation.finding.wrong_rows() {
         value["rows"] = json!(counts);
     }
-    if let Finding::RowsDiffer { difference, .. } = &violation.finding {
+    if let Some((_, difference)) = violation.finding.listed_rows() {
         let rows = |list: &[String]| -> Value {
             let row = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
             with_copies(list)

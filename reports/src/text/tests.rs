@@ -81,6 +81,14 @@ fn root(offset: u64) -> Root {
     Root::new(Partition(0), offset)
 }
 
+fn changed_row() -> stormglass_runner::difference::RowDifference<String> {
+    stormglass_runner::difference::RowDifference {
+        missing: vec!["{\"count\":2}".to_string()],
+        unexpected: vec!["{\"count\":3}".to_string()],
+        repeated: Vec::new(),
+    }
+}
+
 fn missed(threshold: &str, found: MetricValue) -> F {
     F::ThresholdMissed { threshold: Threshold::parse(threshold).unwrap(), found }
 }
@@ -232,6 +240,11 @@ fn every_finding_has_its_sentence() {
             component: counts,
             others: Some(Name("split".into())),
             root: Some(root),
+        },
+        F::RowsDependOnMemory {
+            sink: Name("publish".into()),
+            bolts: Name("count".into()),
+            difference: changed_row(),
         },
         F::NotRepeatable { component: counts, root },
         F::RehearsalDiffers { seed: 7 },
@@ -394,6 +407,14 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
+        F::RuleViolated {
+            rule: Name("conserved".into()),
+            place: Some(Name("src/lib.rs:7".into())),
+            values: None,
+            lasted: Some(Span::secs(13)),
+            sink: Name("publish".into()),
+            commit: changed_row(),
+        },
         F::RowAnomalies {
             sink: Name("count-out".into()),
             counts: AnomalyCounts { expected: 9, missing: 2, changed: 1, repeated: 0 },
@@ -426,6 +447,12 @@ fn every_finding_has_its_sentence() {
             effect: Name("rows lost".into()),
             place: Name("orders".into()),
             detail: None,
+        },
+        F::FaultsChangeRows {
+            rule: Name("timing".into()),
+            sink: Name("publish".into()),
+            difference: changed_row(),
+            cause: UserText("`count` reads the clock".into()),
         },
         F::Harm {
             warning: Box::new(Warning::TransactionsLeft { sink: Name("publish".into()), count: 2 }),
@@ -711,6 +738,7 @@ fn every_reason_has_its_sentence() {
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
         Why::JobManagerLost,
         Why::NoSavepoint { error: None },
+        Why::InvalidRule { error: UserText("the rule `conserved` panics".into()) },
         Why::Gap { warning: Box::new(Warning::RetriesEnded { operator: Name("enrich".into()) }) },
         Why::Application { details: AnyValue::new(()) },
         Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
@@ -796,6 +824,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::RowsNotListed,
         Skipped::DiskDataLost,
         Skipped::UnknownState { bolt: name("count"), key: OutputRow(vec![7.into()]) },
+        Skipped::UnstableRows,
         Skipped::NoSample,
     ];
     assert_all(Skipped::NAMES, skipped.iter().map(Skipped::name));

@@ -7,5 +7,6 @@ pub(crate) mod own_lookup;
 pub(crate) mod own_sink;
 pub(crate) mod own_source;
 pub(crate) mod payments;
+pub(crate) mod results;
 pub(crate) mod shop;
 pub(crate) mod snapshots;

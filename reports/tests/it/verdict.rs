@@ -13,6 +13,7 @@ mod panics;
 mod progress;
 mod record_accounting;
 mod results;
+mod rules;
 #[cfg(feature = "kafka")]
 mod storm_topologies;
 

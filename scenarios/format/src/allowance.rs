@@ -33,6 +33,9 @@ pub enum OutcomeRule {
     DeadLetters,
     /// A record's state update is lost with its worker, because recovery does not restore it.
     LostState,
+    /// Faults change rows on which runs without faults agree, because the job depends on the clock,
+    /// on a time to live, or on the order of its records.
+    Timing,
     /// A sink lacks a row that the fault-free run produces.
     MissingRows,
     /// A sink has a row that the fault-free run does not produce.
@@ -187,8 +190,8 @@ pub enum Concern {
     /// An outage exceeds the transaction timeout. The other run has only one crash, just after a
     /// checkpoint.
     OutageExceedsTransactions,
-    /// A recovery exceeds a time to live in an exactly-once job in Rust. The other runs have no
-    /// faults. If they disagree, or the job is stopped or upgraded, the run is inconclusive.
+    /// A recovery exceeds a time to live in an exactly-once job in Rust. If that changes its rows,
+    /// the hazard is `timing`. If they cannot be compared, the run is inconclusive.
     RecoveryOutlastsTtl,
     /// A script has the shape of a defect of Flink that depends on rows, and yours are too many to
     /// search. The name of a defect accepts only that one.

@@ -250,8 +250,17 @@ pub struct Scenario {
     pub thresholds: Vec<Threshold>,
     /// Expected results by sink: a file with the rows that the sink's table must have at the end of
     /// every run, in any order, as `run --rows FILE --final` writes them. "none" expects no rows.
+    /// A `SELECT` over the input computes the rows.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
+    /// Rules that must hold after each commit, as "SELECT SUM(delta) = 0 FROM entries" over the
+    /// visible rows of the sinks and the input. "NAME: " before the query names the rule.
+    #[setting(default)]
+    pub always: Vec<String>,
+    /// The file in which `--accept` has stored the generated rows of the script's tables, which are
+    /// then read from it. `--snapshot` sets it.
+    #[setting(default, not_drawn = "only a snapshot has such a file")]
+    pub stored_rows: Option<String>,
     /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Other hazards fail the
     /// run if they change a result. The list can also name a setting that is not simulated,
     /// "unaudited:SINK", a warning that is no advice, or a rule that loses, alters or duplicates
@@ -321,6 +330,9 @@ pub struct Scenario {
     /// loaded.
     #[setting(skip)]
     pub pace: RecordedPace,
+    /// Time by which all wall clocks are ahead, in a run that looks for copies of the clock.
+    #[setting(skip)]
+    pub clock_shift: Span,
     /// Source text of the scenario; ignored in comparisons.
     #[setting(skip)]
     pub origin: SourceText,
@@ -467,9 +479,13 @@ impl Scenario {
 
     /// Returns the reading of a correct wall clock at the start of a run, as time since 1970.
     pub fn clock_epoch(&self) -> Span {
-        self.origin
-            .script()
-            .map_or(Span::ZERO, |_| self.pace.epoch.unwrap_or(stormglass_sql_plan::SCRIPT_EPOCH))
+        let of_script = self.pace.epoch.unwrap_or(stormglass_sql_plan::SCRIPT_EPOCH);
+        self.origin.script().map_or(Span::ZERO, |_| of_script) + self.clock_shift
+    }
+
+    /// Returns the values of `expected-rows` that are no queries.
+    pub fn expected_files(&self) -> impl Iterator<Item = &String> {
+        self.expected_rows.values().filter(|value| !stormglass_runner::rule::is_query(value))
     }
 
     /// Returns the times of `phases.faults` since the start of the run, for an input of this

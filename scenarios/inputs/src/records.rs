@@ -26,6 +26,7 @@ use crate::file::{Batch, Loader};
 mod irregularities;
 mod pace;
 pub(crate) mod sample;
+mod stored;
 mod subset;
 mod tables;
 #[cfg(test)]
@@ -85,10 +86,7 @@ pub fn for_topic(
     let mut captured = scenario.topic_places().filter(|place| scenario.is_captured(place));
     let is_captured = captured.any(|place| std::ptr::eq(place.settings, input));
     let readers = if is_captured { &[] } else { readers };
-    let script = scenario.origin.script();
-    let facts = &scenario.topology.facts;
-    let table =
-        script.and_then(|script| Some(TopicTable { script, table: script.table_at(key)?, facts }));
+    let table = TopicTable::at(scenario, key);
     let mut simulated = scenario.simulated_input(input);
     if input.pace == Pace::Recorded {
         // `keep_pace` applies these to the final times.
@@ -111,6 +109,27 @@ pub fn for_topic(
         let located = scenario.origin.error_at_value(&format!("{key}.{path}"), problem.message);
         Diagnostic { help: problem.help, ..located }
     })
+}
+
+/// Returns the contents of a file for `stored-rows`: the generated rows of all tables of a script.
+///
+/// # Errors
+/// If the rows cannot be generated or read.
+pub fn rows_to_store(
+    scenario: &Scenario,
+    seed: u64,
+    loader: &Loader<'_>,
+) -> Result<String, Diagnostic> {
+    let mut text = String::new();
+    for (table, input) in scenario.script_topics() {
+        let input = scenario.simulated_input(input);
+        if let Some(table) = TopicTable::at(scenario, &format!("topics.{}", table.name))
+            && let InputSource::Rows { count, .. } = input.source
+        {
+            text += &stored::write(table, &table.rows(&input, count as usize, seed, loader)?);
+        }
+    }
+    Ok(text)
 }
 
 /// Reads or generates the records of one topic. `table` is the SQL table that reads it, if any.
@@ -176,7 +195,7 @@ fn build(
                 let problem = Diagnostic::new("", "only the tables of a script get generated rows");
                 return Err(problem.help("set `topology.script`, or use `generator`"));
             };
-            let rows = table.generate(input, *count as usize, seed)?;
+            let rows = table.rows(input, *count as usize, seed, loader)?;
             let mut rows = rows.into_iter().take(max_rows(limit));
             Ok(distribute(input, readers, seed, |_, _| rows.next()))
         }

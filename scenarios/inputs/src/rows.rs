@@ -18,6 +18,7 @@ use stormglass_format::json;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_runner::difference::RowDifference;
+use stormglass_runner::rule::is_query;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode, suggest};
 use stormglass_sim::time::Instant;
 use stormglass_sql_plan::{SqlType, parse_type};
@@ -71,6 +72,17 @@ impl RowField {
             fields.push(RowField { name: name.unwrap_or_default(), sql_type });
         }
         fields
+    }
+
+    /// Returns the fields of all rows, each once.
+    pub fn union<'a>(rows: impl IntoIterator<Item = &'a PublishedRow>) -> Vec<RowField> {
+        let mut all: Vec<RowField> = Vec::new();
+        for field in rows.into_iter().flat_map(|row| row.fields.iter()) {
+            if all.iter().all(|known| known.name != field.name) {
+                all.push(field.clone());
+            }
+        }
+        all
     }
 
     /// Whether the field is a decimal: its values are strings of digits.
@@ -152,6 +164,35 @@ impl PublishedRow {
         PublishedRow { values: values.into(), fields: selected.into() }
     }
 
+    /// Returns the row with the members of each JSON object in its place. The rows of jars and
+    /// applications have only a key and a value.
+    #[must_use]
+    pub fn with_json_members(&self) -> PublishedRow {
+        let objects = self.values.iter().filter_map(|value| {
+            serde_json::from_str::<serde_json::Map<_, _>>(value.as_json()?).ok()
+        });
+        let members = Vec::from_iter(objects.flatten());
+        if members.is_empty() {
+            return self.clone();
+        }
+        let mut row =
+            BTreeMap::from_iter(members.iter().map(|(name, json)| (name, from_json(json))));
+        for (field, value) in self.fields.iter().zip(self.values.iter()) {
+            if !value.as_json().is_some_and(|json| json.trim_start().starts_with('{')) {
+                row.entry(&field.name).or_insert_with(|| value.clone());
+            }
+        }
+        let fields = row.keys().map(|name| RowField { name: (*name).clone(), sql_type: None });
+        PublishedRow { fields: fields.collect(), values: row.into_values().collect() }
+    }
+
+    /// Returns the row with exactly these fields, and null for those that it lacks.
+    #[must_use]
+    pub fn with_fields(&self, fields: &Arc<[RowField]>) -> PublishedRow {
+        let value = |field: &RowField| self.get(&field.name).cloned().unwrap_or(Value::Null);
+        PublishedRow { values: fields.iter().map(value).collect(), fields: Arc::clone(fields) }
+    }
+
     /// Returns the values formatted for display, with strings unquoted.
     pub fn cells(&self) -> impl Iterator<Item = String> {
         self.values.iter().map(|value| match value {
@@ -227,6 +268,19 @@ impl PartialEq<&str> for PublishedRow {
     }
 }
 
+/// Converts JSON to the value of a field. An object or an array stays JSON.
+pub fn from_json(json: &serde_json::Value) -> Value {
+    use serde_json::Value as Json;
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(truth) => Value::Bool(*truth),
+        Json::Number(number) if let Some(whole) = number.as_i64() => Value::Int(whole),
+        Json::Number(number) => Value::Float(number.as_f64().unwrap_or(f64::NAN)),
+        Json::String(text) => text.as_str().into(),
+        Json::Array(_) | Json::Object(_) => Value::json(&json.to_string()),
+    }
+}
+
 pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -271,15 +325,39 @@ const RECORDS: &str = stormglass_format::scenario::InputSource::RECORDS_ENDING;
 pub struct ExpectedRows {
     /// Name of the sink.
     pub sink: String,
-    /// The value of `expected-rows`: a file name, or [`NO_ROWS`].
+    /// The value of `expected-rows`, such as a file name or [`NO_ROWS`], or the place of a model.
     pub file: String,
     /// Source text and expected count of each row.
     rows: BTreeMap<NormalizedRow, (String, i64)>,
     /// Whether the file has only the field `value` of each row.
     has_bare_values: bool,
+    /// The fields that are compared, if the rows are computed.
+    computed_fields: Option<Arc<[RowField]>>,
 }
 
 impl ExpectedRows {
+    /// Takes the rows that a query or a model has computed. Only their `fields` are compared.
+    pub fn computed(sink: &str, origin: &str, fields: Vec<RowField>, rows: &[Vec<Value>]) -> Self {
+        let fields: Arc<[RowField]> = fields.into();
+        let mut counts = BTreeMap::new();
+        for values in rows {
+            let row = PublishedRow { values: values[..].into(), fields: Arc::clone(&fields) };
+            counts.entry(row.normalized()).or_insert((row.json(), 0)).1 += 1;
+        }
+        ExpectedRows {
+            sink: sink.into(),
+            file: origin.into(),
+            rows: counts,
+            has_bare_values: false,
+            computed_fields: Some(fields),
+        }
+    }
+
+    /// Whether the rows follow from the input, and so are valid for any part of it.
+    pub const fn are_computed(&self) -> bool {
+        self.computed_fields.is_some()
+    }
+
     /// Reads the files of expected rows that a scenario names.
     ///
     /// # Errors
@@ -301,6 +379,7 @@ impl ExpectedRows {
                 file: file.clone(),
                 rows,
                 has_bare_values: false,
+                computed_fields: None,
             };
             if file == NO_ROWS {
                 return Ok(expected(BTreeMap::new()));
@@ -322,19 +401,23 @@ impl ExpectedRows {
             let rows = read_lines(&text, topology, sink, &fields);
             rows.map(expected).map_err(|error| json::diagnostic(&text, file, error))
         };
-        scenario.expected_rows.iter().map(read).collect()
+        scenario.expected_rows.iter().filter(|(_, file)| !is_query(file)).map(read).collect()
     }
 
     /// Whether the rows are the keys and values of the records that the sink writes.
     pub fn are_records(&self) -> bool {
-        self.file.ends_with(RECORDS)
+        self.file.ends_with(RECORDS) && !self.are_computed()
     }
 
     /// Compares the expected rows with a table, given as a count per row. A row that was retracted
     /// more often than added is unexpected. The rows of the result are JSON objects, in order.
     pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference<String> {
-        let mut actual: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
+        let mut actual: BTreeMap<NormalizedRow, (PublishedRow, i64)> = BTreeMap::new();
         for (row, times) in table {
+            let row = match &self.computed_fields {
+                Some(fields) => row.with_json_members().with_fields(fields),
+                None => row.clone(),
+            };
             let normalized = match row.get("value").filter(|_| self.has_bare_values) {
                 Some(value) => {
                     let text = value.as_json().or(value.as_str());

@@ -177,6 +177,7 @@ fn every_invariant_has_a_checker() {
         Invariant::Progress,
         Invariant::NoPanic,
         Invariant::ExpectedRows,
+        Invariant::Always,
         Invariant::SameRows,
         Invariant::Threshold,
         Invariant::Hazard,

@@ -59,7 +59,7 @@ pub(super) const NOT_REPEATABLE: Excuse = Excuse {
 
 pub(super) const NOT_SIMULATED: Excuse = Excuse {
     name: "not-simulated",
-    covers: &[Invariant::ExpectedRows, Invariant::Hazard, Invariant::Threshold],
+    covers: &[Invariant::ExpectedRows, Invariant::Always, Invariant::Hazard, Invariant::Threshold],
     rule: "The simulated job is not the user's, so its results say nothing about that. The \
            invariants of the engine hold for any job.",
     effect: Effect::Inconclusive(|violation, findings| {

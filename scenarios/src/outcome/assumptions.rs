@@ -42,6 +42,11 @@ pub enum Assumed {
         /// Names of the fields that were left out.
         parts: Vec<String>,
     },
+    /// Runs without faults disagree on the number of a sink's rows, so none was compared.
+    UnstableRows {
+        /// Name of the sink.
+        sink: String,
+    },
     /// A sink's rows differ from those of the fault-free run, for a legitimate reason. The run
     /// shows only that each operator resumes correctly from its checkpoint.
     OpenRows {

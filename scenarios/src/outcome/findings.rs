@@ -3,6 +3,7 @@
 //! A run is *vacuous* if none of its planned faults took effect.
 
 use stormglass_api::topology::Topology;
+use stormglass_format::problem::Diagnostic;
 use stormglass_runner::signature::Signature;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::decision::decide;
@@ -25,6 +26,14 @@ impl RunOutcome {
         if !self.findings.excuse_early(&violation, EXCUSES) {
             self.findings.violations.push(violation);
         }
+    }
+
+    /// Returns the outcome, if each rule of the user could be evaluated.
+    ///
+    /// # Errors
+    /// The error of a rule, with its place.
+    pub fn unless_rule_is_invalid(self) -> Result<RunOutcome, Diagnostic> {
+        self.rule_error.clone().map_or(Ok(self), Err)
     }
 
     /// Returns the verdict and its reason in a few words.

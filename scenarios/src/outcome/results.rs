@@ -4,7 +4,7 @@
 //! it.
 
 use serde::{Serialize, Serializer};
-use stormglass_reference_sql::batch_result::{QueryLosses, RowCounts};
+use stormglass_reference_sql::batch_result::{OpenPart, QueryLosses, RowCounts};
 pub use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause};
 use stormglass_runner::difference::AnomalyCounts;
 use stormglass_verdict::checks::Skipped;
@@ -18,6 +18,9 @@ pub struct ResultFacts {
     pub cells: u64,
     /// Number of cells for which the query allows more than one value.
     pub open_cells: u64,
+    /// The columns and rows that the query leaves open, with the causes.
+    #[serde(skip)]
+    pub(crate) openings: Vec<OpenPart>,
     /// The reason why the rows of some records were left out, or allowed to have any value.
     #[serde(skip)]
     pub gap: Option<Skipped>,

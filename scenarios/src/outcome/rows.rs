@@ -95,6 +95,19 @@ impl SinkRows {
         Ok(rows)
     }
 
+    /// Returns the changes with [`PublishedRow::with_json_members`].
+    #[must_use]
+    pub fn with_json_members(&self) -> SinkRows {
+        let mut rows = self.clone();
+        for change in &mut rows.changes {
+            change.row = change.row.with_json_members();
+        }
+        if rows.changes != self.changes {
+            rows.fields = RowField::union(rows.changes.iter().map(|change| &change.row));
+        }
+        rows
+    }
+
     /// Returns the multiplicity of each row in the table that the changes add up to. It is never 0,
     /// and negative for a row that was retracted more often than added.
     pub fn counts(&self) -> BTreeMap<PublishedRow, i64> {

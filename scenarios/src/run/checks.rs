@@ -19,6 +19,7 @@ use crate::outcome::{Cause, RunOutcome, Why};
 
 mod liveness;
 mod record_accounting;
+mod rules;
 pub(super) mod warnings;
 mod whole_run;
 
@@ -73,6 +74,9 @@ pub(super) fn of_results(run: &TopologyRun, outcome: &mut RunOutcome) {
     let is_last = setup.next_redeployment().is_none();
     liveness::check_load(run, outcome);
     sink_rows::check_expected_rows(cluster, progress, outcome);
+    if is_last {
+        rules::check(cluster, outcome);
+    }
     // A run in which no planned fault took effect has not tested what it was meant to.
     if is_last && outcome.is_vacuous() {
         outcome.findings.mark_inconclusive(Cause::Vacuous, Why::NeverDisturbed);

@@ -71,6 +71,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         verdict: Verdict::Passed,
         findings: RunFindings::default(),
         checks: observer.checkers.checks(),
+        rule_error: None,
         warnings: Vec::new(),
         digest: world.digest(),
         ended: now,

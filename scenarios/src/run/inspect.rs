@@ -48,10 +48,12 @@ pub(super) mod kafka;
 pub(super) mod limits;
 pub(super) mod load;
 pub(super) mod loss_proofs;
+pub mod memory;
 pub(super) mod profile;
 pub(super) mod quiet;
 pub(super) mod repetition;
 pub(super) mod state_tables;
+mod steps;
 
 /// Inspection interval while a checkpoint file is corrupt or missing.
 const DEFECT_INTERVAL: Span = Span::millis(100);

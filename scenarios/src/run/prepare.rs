@@ -27,10 +27,11 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
-use super::Trunk;
 use super::host::Host;
 use super::other_jobs::upstream::{self, Input};
 use super::setup::{RecordOptions, Setup, Submission, UpgradeSetup, table_input};
+use super::{FaultFreeRuns, NewProcess, Trunk};
+use crate::rules::{self, Always};
 
 impl Setup {
     /// Generates the input and the fault plan for a seed.
@@ -70,7 +71,7 @@ impl Setup {
             Ok((input, plan))
         })?;
         let repetitions = faults::repetition_counts(&setup.scenario, seed, duration);
-        Setup { repetitions, ..setup }.with_expected_rows(loader)
+        Setup { repetitions, ..setup }.with_expectations(loader)
     }
 
     /// Creates a run with a given plan, for example one that was loaded, edited or shrunk. The plan
@@ -103,7 +104,7 @@ impl Setup {
                 upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?;
             Ok((input.joined_or_copied(scenario, topology, plan.seed, &plan.faults), plan))
         })?
-        .with_expected_rows(loader)?
+        .with_expectations(loader)?
         .with_scale_references(registry, loader)?
         .with_submissions(registry, loader)
     }
@@ -165,6 +166,13 @@ impl Setup {
             UpgradeSetup { topologies, operations, index: 0, old_run: None }
         });
         let host = registry.hosts::<Arc<dyn Host>>().find(|host| host.accepts(scenario.hosting()));
+        // Shipped and generated jobs test the engine, and many depend on time on purpose.
+        let is_own_code = registry.is_own(&scenario.topology.name) && !topology.is_sql();
+        let is_own_job = (is_own_code || topology.is_sql() || scenario.hosting() == Hosting::Job)
+            && !scenario.is_generated_job();
+        let fault_free = registry.hosts::<Arc<FaultFreeRuns>>().next().filter(|_| is_own_job);
+        let new_process = registry.hosts::<Arc<dyn NewProcess>>().next();
+        let new_process = new_process.filter(|_| is_own_code && fault_free.is_some());
         Ok(Setup {
             scenario,
             topology,
@@ -179,6 +187,9 @@ impl Setup {
             record: RecordOptions::default(),
             focus: Default::default(),
             expected: Arc::default(),
+            has_always_rules: false,
+            fault_free: fault_free.cloned(),
+            new_process: new_process.cloned(),
             fail_fast: false,
             leading: None,
             savepoint: None,
@@ -190,9 +201,12 @@ impl Setup {
         })
     }
 
-    pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
-        let expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?.into();
-        Ok(Setup { expected, ..self })
+    /// Adds the user's own expectations: the expected rows of sinks, and the rules on commits.
+    pub(super) fn with_expectations(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
+        let mut expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?;
+        expected.extend(rules::expected::of_job(&self)?);
+        let has_always_rules = !Always::of_job(&self.scenario, &self.topology).is_empty();
+        Ok(Setup { expected: expected.into(), has_always_rules, ..self })
     }
 
     /// If a scaled job asks for reference runs, adds two setups without faults and operations: one
@@ -277,7 +291,7 @@ impl Setup {
                     (delayed(&log, delay), published.map(|log| delayed(&log, delay)));
                 Ok((Input { published, topic, notes, ..Input::from(log) }, plan))
             })?;
-            self.submitted.push(Submission { at, setup: setup.with_expected_rows(&loader)? });
+            self.submitted.push(Submission { at, setup: setup.with_expectations(&loader)? });
         }
         Ok(self)
     }

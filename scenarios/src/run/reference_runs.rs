@@ -9,7 +9,8 @@
 //! `baseline` and its `branches` have no faults, the run of `fault_model` has none that are out of
 //! scope, the experiment of `overload` has faster machines, that of `timeouts` has no timeouts, and
 //! [`results_without_expiry`] disables state TTL. The preliminary runs of `aim` find the times of
-//! operations, and those of `suspicions` settle warnings.
+//! operations, and those of `suspicions` settle warnings. The `fault_free` runs show which are the
+//! `stable_rows` of a job, for the `comparison` with a run that has faults.
 //!
 //! A branch is a copy of a run that continues with other faults. A skip jumps over a stretch of
 //! virtual time in which the job is idle.
@@ -31,9 +32,12 @@ use crate::outcome::{LoadFacts, RunOutcome, Verdict};
 mod aim;
 pub(super) mod baseline;
 pub(super) mod branches;
+pub(super) mod comparison;
+pub(super) mod fault_free;
 pub(super) mod fault_model;
 mod overload;
 mod shortfall;
+pub(super) mod stable_rows;
 pub(super) mod suspicions;
 pub(super) mod timeouts;
 

@@ -25,12 +25,14 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 use stormglass_verdict::checks::Warning;
+use stormglass_verdict::finding::Invariant;
 
 use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
 use crate::run::host::{Host, HostedOperators};
 use crate::run::savepoint::Savepoint;
 use crate::run::savepoint::old_run::OldRun;
+use crate::run::{FaultFreeRuns, NewProcess};
 use crate::trace::Focus;
 
 /// Number of records from which a run compares results by their checksums.
@@ -66,6 +68,12 @@ pub struct Setup {
     pub focus: Focus,
     /// The rows that sinks must have published in the end.
     pub expected: Arc<[ExpectedRows]>,
+    /// Whether the job has rules that must hold after each commit, and this run checks them.
+    pub has_always_rules: bool,
+    /// The runs without faults with which the rows are compared, if they are.
+    pub fault_free: Option<Arc<FaultFreeRuns>>,
+    /// The means to execute the job's code in a new process, if it is the user's Rust code.
+    pub new_process: Option<Arc<dyn NewProcess>>,
     /// Whether the run ends soon after the first violation. The final checks still run, and may
     /// find other violations.
     pub fail_fast: bool,
@@ -292,6 +300,13 @@ impl Setup {
             || self.upstream.as_ref().is_some_and(|upstream| upstream.setup.has_faults())
     }
 
+    /// Whether further runs may look for a violation of this invariant. A candidate of the shrinker
+    /// looks only for the failure that it must keep.
+    pub(super) fn searches_for(&self, invariant: Invariant) -> bool {
+        !self.record.skips_repetitions
+            || self.leading.as_ref().is_some_and(|leading| leading.invariant == invariant.name())
+    }
+
     pub(super) fn needs_recovery_time(&self) -> bool {
         let mut thresholds = self.scenario.thresholds.iter();
         self.record.recovery_time
@@ -311,6 +326,8 @@ impl Setup {
             upstream.setup = upstream.setup.clone().without_faults();
         }
         (self.record, self.expected) = Default::default();
+        self.has_always_rules = false;
+        (self.fault_free, self.new_process) = (None, None);
         self.fail_fast = false;
         self
     }
@@ -341,6 +358,9 @@ impl Setup {
             || self.plan.trial.is_some()
             || self.topology.externals().next().is_some()
             || self.expected.iter().any(|rows| rows.sink == sink)
+            || self.has_always_rules
+            // Few scripts need the comparison, so those are repeated to get their rows.
+            || self.fault_free.is_some() && self.has_faults() && !self.topology.is_sql()
             || self.compares_visible_rows()
     }
 

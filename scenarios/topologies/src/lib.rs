@@ -60,7 +60,7 @@
 #![warn(missing_docs)]
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
@@ -100,6 +100,8 @@ pub mod words;
 #[derive(Clone)]
 pub struct Registry {
     factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
+    /// The topologies that are not shipped.
+    own: BTreeSet<String>,
     generators: BTreeMap<String, Generator>,
     connectors: BTreeMap<&'static str, ConnectorKind>,
     /// The hosts' trait is defined in a crate that depends on this one, so their types are erased.
@@ -162,11 +164,12 @@ impl Default for Registry {
             stormglass_connectors::KINDS.iter().map(|kind| (kind.name, *kind)).collect();
         let empty = Registry {
             factories: BTreeMap::new(),
+            own: BTreeSet::new(),
             generators: BTreeMap::new(),
             connectors,
             hosts: Vec::new(),
         };
-        GENERATORS
+        let shipped = GENERATORS
             .iter()
             .fold(empty, |registry, (name, make)| registry.with_generator(name, *make))
             .with_settings("generated", configurable::build)
@@ -193,22 +196,34 @@ impl Default for Registry {
             .with_settings("page-totals", visits::totals)
             .with_settings("page-views", visits::topology)
             .with_settings("visitors", visits::visitors)
-            .with_generator("auctions", auctions::event)
+            .with_generator("auctions", auctions::event);
+        Registry { own: BTreeSet::new(), ..shipped }
     }
 }
 
 impl Registry {
     /// Adds a topology, or replaces the one with this name.
     #[must_use]
-    pub fn with(mut self, name: &str, make: fn() -> TopologyBuilder) -> Self {
-        self.factories.insert(name.to_string(), Arc::new(make));
+    pub fn with(self, name: &str, make: fn() -> TopologyBuilder) -> Self {
+        self.with_factory(name.into(), make)
+    }
+    fn with_factory(
+        mut self,
+        name: String,
+        factory: impl TopologyFactory + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        self.own.insert(name.clone());
+        self.factories.insert(name, Arc::new(factory));
         self
+    }
+    /// Whether a topology is the user's own, and not a shipped one.
+    pub fn is_own(&self, name: &str) -> bool {
+        self.own.contains(name)
     }
     /// Adds a topology under its own name.
     #[must_use]
-    pub fn with_topology(mut self, topology: TopologyBuilder) -> Self {
-        self.factories.insert(topology.name().to_string(), Arc::new(AssertUnwindSafe(topology)));
-        self
+    pub fn with_topology(self, topology: TopologyBuilder) -> Self {
+        self.with_factory(topology.name().into(), AssertUnwindSafe(topology))
     }
     /// Adds a topology with settings of its own, which a scenario writes under `topology.settings`.
     ///
@@ -217,12 +232,11 @@ impl Registry {
     /// describes them in the schema of scenarios.
     #[must_use]
     pub fn with_settings<S: SettingsValue + JsonSchema + 'static>(
-        mut self,
+        self,
         name: &str,
         make: fn(&S) -> TopologyBuilder,
     ) -> Self {
-        self.factories.insert(name.to_string(), Arc::new(WithSettings(make)));
-        self
+        self.with_factory(name.into(), WithSettings(make))
     }
     /// Adds a record generator, to which scenarios refer as `input.generator.name`.
     ///
@@ -253,8 +267,8 @@ impl Registry {
         self.connectors.insert(kind, ConnectorKind::new::<C>(kind));
         self
     }
-    /// Adds a host as one of its trait objects. Call `stormglass_scenarios::run::host::register`
-    /// instead.
+    /// Adds a host as one of its trait objects, or another helper that runs share. For a host, call
+    /// `stormglass_scenarios::run::host::register` instead.
     #[doc(hidden)]
     #[must_use]
     pub fn with_host<H: Any + Send + Sync + RefUnwindSafe>(mut self, host: H) -> Self {

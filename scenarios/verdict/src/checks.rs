@@ -24,6 +24,8 @@ pub enum CheckKind {
     AfterLastCommit,
     /// Where `state` cannot tell: the job publishes the same rows if a bolt loses its fields.
     StateInFields,
+    /// The job publishes the same rows if a new process continues from its state.
+    StateInMemory,
     /// The built-in operators before a sink emit what their specifications compute.
     Audit,
     /// Like `audit`, but only for a random sample of keys, as `audit` asks for.
@@ -35,8 +37,12 @@ pub enum CheckKind {
     /// The plan of a query gives its batch result in a control run: without expiry, late rows or
     /// faults.
     Plan,
-    /// The table of a sink equals the file of expected rows that the scenario names.
+    /// The table of a sink equals the rows that a file, a query or a model expects.
     ExpectedRows,
+    /// A rule of the user holds after each commit.
+    Always,
+    /// A sink has the rows and fields on which runs without faults agree.
+    StableRows,
     /// The sinks of a job with subprocesses have the rows of the run without faults.
     SameRows,
     /// A service has in the end the rows that it has reported as visible.
@@ -118,6 +124,8 @@ named! {
     /// changes it. Its other keys are audited.
     UnknownState { bolt: Name, key: OutputRow }:
         "the inputs behind the state that {bolt} restored for the key {key} are unknown",
+    /// Runs without faults disagree on the number of a sink's rows.
+    UnstableRows: "its rows differ even between runs without faults",
     /// The metric of a threshold was never measured.
     NoSample: "the run never measured this metric",
 }

@@ -443,6 +443,9 @@ findings! {
         "{component} keeps state in a field, which a crash loses{others:, like *|}: \
          without it the job publishes other rows {root:at *|at the end of its input}; keep it in \
          a state cell, such as `ValueState`",
+    /// From the same state and records, a new process publishes other rows. `bolts` are the
+    /// components before the sink that have the user's code.
+    RowsDependOnMemory { sink: Name, bolts: Name, difference: RowDifference<String> },
     /// Two new copies of a bolt give different results.
     NotRepeatable { component: ComponentId, root: Root }:
         "two copies of {component} give different results for {root} with the same state: it \
@@ -721,8 +724,16 @@ findings! {
         "{check} panicked: {message} (seed {seed})",
 
     [ExpectedRows]
-    /// The table of a sink differs from the file of its expected rows.
+    /// The table of a sink differs from its expected rows. `file` has them, or is their query or the
+    /// place of their model.
     RowsDiffer { sink: Name, file: Name, difference: RowDifference<String> },
+
+    [Always]
+    /// A rule does not hold after a commit, which has added the `unexpected` rows to `sink` and
+    /// removed the `missing` ones. `values` is the false row of a query. `lasted` is `None` if the
+    /// rule never holds again.
+    RuleViolated { rule: Name, place: Option<Name>, values: Option<UserText>, lasted: Option<Span>,
+        sink: Name, commit: RowDifference<String> },
 
     [SameRows]
     /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.
@@ -748,6 +759,9 @@ findings! {
     OutcomeRefused { rule: Name, count: u64, effect: Name, place: Name, detail: Option<UserText> }:
         "{count:,} {effect} in {place}{detail:: *|}. `--allow {rule}` accepts that, and `--allow \
          {rule}=N` sets a limit",
+    /// A sink differs from the rows on which runs without faults agree, or a crash would make it.
+    /// `rule` is the name that accepts this.
+    FaultsChangeRows { rule: Name, sink: Name, difference: RowDifference<String>, cause: UserText },
     /// A warning of the class `harm`, or a suspicion that another run has confirmed.
     Harm { warning: Box<Warning> },
     /// A job takes no checkpoints, and needs them.
@@ -820,6 +834,16 @@ impl Finding {
         match self {
             Finding::RowAnomalies { sink, counts, .. } => Some((sink, *counts)),
             Finding::Application { place, what } => Some((place, what.rows?)),
+            _ => None,
+        }
+    }
+
+    /// Returns a sink and the rows of it that the finding lists, as JSON objects.
+    pub const fn listed_rows(&self) -> Option<(&Name, &RowDifference<String>)> {
+        match self {
+            Finding::RowsDiffer { sink, difference, .. }
+            | Finding::RowsDependOnMemory { sink, difference, .. }
+            | Finding::FaultsChangeRows { sink, difference, .. } => Some((sink, difference)),
             _ => None,
         }
     }

@@ -102,6 +102,8 @@ named! {
     /// The job before an upgrade did not stop, or has left no readable state.
     NoSavepoint { error: Option<Name> }:
         "the job was not upgraded, because {error|it did not stop with a readable savepoint}",
+    /// A rule of the user cannot be evaluated. Commands report this as an error.
+    InvalidRule { error: UserText }: "{error}",
     /// A warning of the class `gap`: the run has not checked what its verdict would claim.
     Gap { warning: Box<Warning> },
     /// An application has not finished, or its rows cannot be compared. Reports name the reason.

@@ -12,7 +12,7 @@
 //! - Shared with the stream engine: the [`trial`] traits, [`parallel`] runs, the search for a
 //!   smaller input ([`shrink`]), the [`signature`] of a failure, the [`case_header`] of a saved
 //!   run, the versions of [`stored`] files, the [`verdict`], the [`difference`] between row sets,
-//!   and the capture of [`panics`].
+//!   the text of a user's [`rule`], and the capture of [`panics`].
 
 #![warn(missing_docs)]
 // The lint cannot be allowed for a smaller scope than the crate.
@@ -30,6 +30,7 @@ pub mod outcome;
 pub mod panics;
 pub mod parallel;
 pub mod record_log;
+pub mod rule;
 pub mod run;
 pub mod shrink;
 pub mod signature;

@@ -65,6 +65,10 @@ pub(crate) fn find_first(
     jobs: usize,
     predicate: &(dyn Fn(usize) -> bool + Sync),
 ) -> Option<usize> {
+    // Only the caller's thread has its handling of panics.
+    if jobs == 1 {
+        return (0..count).find(|index| predicate(*index));
+    }
     let predicate = |index: u64| Ok::<bool, Infallible>(predicate(index as usize));
     let (mut found, mut indices) = (None, 0..count);
     let Ok(()) = run(&predicate, jobs, 0..count as u64, &|_| true, |is_match| {

@@ -44,9 +44,9 @@ impl Format {
     /// Returns the version that this build writes.
     pub const fn version(self) -> u32 {
         match self {
-            Format::Case => 3,
-            Format::Scenario | Format::Project | Format::Baseline => 2,
-            Format::FaultPlan | Format::RunFolder | Format::Snapshot | Format::FlinkAnswers => 1,
+            Format::Case | Format::Baseline => 3,
+            Format::Scenario | Format::Project | Format::Snapshot => 2,
+            Format::FaultPlan | Format::RunFolder | Format::FlinkAnswers => 1,
         }
     }
 
@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn a_baseline_of_version_1_keeps_its_names_and_comments() {
         let old = "# Ours\nwrong: expected-rows at totals # since May\n\n  pay: no-loss\n";
-        let new = "# version 2\n# Ours\n**/wrong: expected-rows at totals # since May\n\n\
+        let new = "# version 3\n# Ours\n**/wrong: expected-rows at totals # since May\n\n\
                    **/pay: no-loss\n";
         assert_eq!(migrate_baseline(old).as_deref(), Ok(new));
         assert_eq!(migrate_baseline(new).as_deref(), Ok(new));

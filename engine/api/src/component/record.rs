@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Instant;
 
 use super::record_text::RecordText;
-use crate::codec::{Decode, Encode, Reader};
+use crate::codec::{Decode, Encode, Reader, Sink};
 use crate::component::csv::CsvFields;
 
 /// An input record. As in Kafka, it has a value and optionally a key, a timestamp and headers.
@@ -38,6 +38,21 @@ struct RecordExtras {
     is_tombstone: bool,
     timestamp: Option<i64>,
     headers: Vec<(String, Vec<u8>)>,
+}
+
+impl Encode for Record {
+    fn put(&self, to: &mut impl Sink) {
+        self.arrival.put(to);
+        to.bytes(self.text.as_bytes());
+        self.extras.put(to);
+    }
+}
+
+impl Decode for Record {
+    fn take(reader: &mut Reader<'_>) -> Option<Self> {
+        let record = Record::new(Decode::take(reader)?, str::from_utf8(reader.bytes()?).ok()?);
+        Some(Record { extras: Decode::take(reader)?, ..record })
+    }
 }
 
 /// Encodes records without their arrival times, for [`Record::decode_all`].

@@ -13,8 +13,10 @@ use stormglass_sim::time::Instant;
 
 use super::bundle::{Bundle, BundlePolicy};
 use super::{
-    AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_at, instantiate_bolt,
+    AuditListener, BoltHarness, Emitted, HarnessSnapshot, WatermarkValve, draw, instant_at,
+    instantiate_bolt,
 };
+use crate::codec::{Decode, Encode};
 use crate::component::{Collector, Outcome, Record, SpoutContext};
 use crate::grouping::java;
 use crate::ids::{ComponentId, Root, TaskId};
@@ -102,6 +104,16 @@ struct SpoutState {
 pub struct TopologySnapshot {
     bolts: Vec<Option<HarnessSnapshot>>,
     spouts: Vec<SpoutState>,
+}
+
+/// The state of one component of a [`TopologyHarness`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Encode, Decode)]
+pub struct SavedComponent {
+    partition: Value,
+    keys: Vec<(Key, Vec<Value>)>,
+    operator: Vec<Value>,
+    clock: Option<Value>,
 }
 
 /// A component, and the fingerprint of the key for which it has emitted.
@@ -205,6 +217,40 @@ impl TopologyHarness {
             spout.max_event_time.take_if(|_| !event_time);
             if let (Some(bolt), Some(state)) = (&mut self.bolts[index], &snapshot.bolts[index]) {
                 bolt.restore(state, event_time);
+            }
+        }
+    }
+
+    /// Returns the state of all components in a form that can leave the process.
+    #[doc(hidden)]
+    pub fn save(&self) -> Vec<SavedComponent> {
+        let saved = |component: &Component| {
+            let bolt = self.bolts[usize::from(component.id.0)].as_ref();
+            let operator = bolt.and_then(|bolt| bolt.operator.as_ref());
+            SavedComponent {
+                partition: self.spouts[usize::from(component.id.0)].partition.clone(),
+                keys: self.export_state(component.id).1,
+                operator: operator.map_or(Vec::new(), |state| state.values().to_vec()),
+                clock: bolt.and_then(|bolt| bolt.clock.as_ref()).map(WatermarkValve::to_value),
+            }
+        };
+        self.topology.components.iter().map(saved).collect()
+    }
+
+    /// Gives a harness that has not run yet the result of [`TopologyHarness::save`].
+    #[doc(hidden)]
+    pub fn load(&mut self, components: &[SavedComponent]) {
+        for (index, saved) in (0..).zip(components) {
+            self.spouts[usize::from(index)].partition.clone_from(&saved.partition);
+            self.import_state(ComponentId(index), i64::MIN, &saved.keys);
+            let Some(bolt) = &mut self.bolts[usize::from(index)] else { continue };
+            if let Some(state) = &mut bolt.operator {
+                for (slot, value) in (0..).zip(&saved.operator) {
+                    state.update(slot, &mut |cell| cell.clone_from(value));
+                }
+            }
+            if let Some((clock, state)) = bolt.clock.as_mut().zip(saved.clock.as_ref()) {
+                clock.restore(state);
             }
         }
     }
@@ -364,6 +410,19 @@ impl TopologyHarness {
     /// # Panics
     /// If there is no such spout.
     pub fn record_at(&mut self, spout: &str, position: Root, record: &Record) -> Outcome {
+        let (id, emitted) = self.read(spout, position, record)?;
+        self.propagate(id, emitted.into_iter().map(StreamElement::Tuple).collect())
+    }
+
+    /// As [`TopologyHarness::record_at`], but no bolt gets the tuples. Returns them, after the id
+    /// of the spout.
+    #[doc(hidden)]
+    pub fn read(
+        &mut self,
+        spout: &str,
+        position: Root,
+        record: &Record,
+    ) -> Outcome<(ComponentId, Vec<Emitted>)> {
         let component = self.topology.find(spout).expect("the topology has this spout");
         let ComponentKind::Spout(spout) = &component.kind else {
             panic!("`{spout}` is not a spout")
@@ -396,8 +455,7 @@ impl TopologyHarness {
             }
             state.max_event_time = state.max_event_time.max(state.last_event_time);
         }
-        let emitted = collector.emitted.into_iter().map(StreamElement::Tuple).collect();
-        self.propagate(component.id, emitted)
+        Ok((component.id, collector.emitted))
     }
 
     /// Emits a watermark from a spout.

@@ -21,6 +21,7 @@ use crate::state::cell::{Cell, CellKind};
 use crate::state::key_groups::KeyGroups;
 use crate::time::WatermarkStrategy;
 use crate::topology::calls::Calls;
+use crate::topology::rules::Rules;
 use crate::topology::stream::Stream;
 use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields, TableAccess};
 use crate::topology::{
@@ -72,6 +73,7 @@ pub struct TopologyBuilder {
     commutative: bool,
     commutative_outputs: bool,
     whole_input: Option<Arc<dyn WholeInput>>,
+    pub(super) rules: Rules,
     /// Name and partition count of each input topic, in the order of partition numbers.
     topics: Vec<(SmolStr, u16)>,
 }
@@ -134,6 +136,7 @@ impl TopologyBuilder {
             commutative: false,
             commutative_outputs: false,
             whole_input: None,
+            rules: Rules::default(),
             topics: Vec::new(),
         }
     }
@@ -266,6 +269,12 @@ impl TopologyBuilder {
     pub fn set_service(&mut self, component: &str, service: &str) -> bool {
         self.component_mut(component).map(|c| c.service(service)).is_some()
     }
+    /// Returns the field with the event time of a topic's records, if a spout has watermarks on it.
+    /// `None` is the first topic.
+    pub fn time_field(&self, topic: Option<&str>) -> Option<&str> {
+        let mut readers = self.components.iter().filter(|spout| spout.topic.as_deref() == topic);
+        readers.find_map(|spout| Some(spout.watermarks.as_ref()?.0.as_str()))
+    }
     /// Changes the topic that a spout reads. Returns false if there is no such component.
     pub fn set_topic(&mut self, spout: &str, topic: &str) -> bool {
         self.component_mut(spout).map(|c| c.reads(topic)).is_some()
@@ -389,6 +398,7 @@ impl TopologyBuilder {
             commutative: self.commutative,
             commutative_outputs: self.commutative_outputs,
             whole_input: self.whole_input.clone(),
+            rules: self.rules.clone(),
             bytes_per_key: self.bytes_per_key,
             topics: self.topics.clone(),
             services: Vec::new(),

@@ -28,9 +28,12 @@
 //! result is an ordinary topology of tuples: [`Data`] says how a record becomes one.
 
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::TypeId;
 use core::cell::RefCell;
 use core::marker::PhantomData;
+use core::panic::Location;
 
 use smol_str::SmolStr;
 
@@ -39,6 +42,7 @@ use self::record::{Layout, Shape, to_value};
 use crate::component::{self, ComponentError, Record};
 use crate::time::WatermarkStrategy;
 use crate::topology::builder::{ComponentBuilder, TopologyBuilder};
+use crate::topology::rules::{Condition, JobInput, Model, ModelRows, Rule, Seen};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::tuple::Tuple;
 
@@ -127,7 +131,7 @@ impl Dataflow {
     /// of a CSV file whose header names the fields. A record that is no `T` ends the run.
     pub fn spout<T: Data>(&self, name: &str, tasks: u16) -> Stream<'_, T> {
         self.builder.borrow_mut().spout(name, RecordSpout::<T>::standard(), tasks);
-        self.stream(name, DEFAULT_STREAM)
+        self.spout_stream(name)
     }
 
     /// Adds a spout that turns each record into any number of `T`, such as an `Option`.
@@ -138,7 +142,45 @@ impl Dataflow {
         parse: impl Fn(&Record) -> Result<I, ComponentError> + Send + Sync + 'static,
     ) -> Stream<'_, T> {
         self.builder.borrow_mut().spout(name, RecordSpout::with_parser(parse), tasks);
+        self.spout_stream(name)
+    }
+
+    fn spout_stream<T: Data>(&self, name: &str) -> Stream<'_, T> {
+        self.builder.borrow_mut().rules.spout_types.push((TypeId::of::<T>(), name.into()));
         self.stream(name, DEFAULT_STREAM)
+    }
+
+    /// States a condition on the rows that readers of the sinks can see. It must hold after each
+    /// commit, in every run.
+    #[track_caller]
+    pub fn always(
+        &self,
+        name: &str,
+        condition: impl Fn(&Seen<'_>) -> bool + Send + Sync + 'static,
+    ) {
+        let function: Arc<Condition> = Arc::new(condition);
+        let rule = Rule { name: name.into(), place: Location::caller(), function };
+        self.builder.borrow_mut().rules.always.push(rule);
+    }
+
+    /// States the final rows of a sink, in any order, as a function of the input. A struct with
+    /// some of the sink's fields compares only those.
+    #[track_caller]
+    pub fn expect<T: Data, I: IntoIterator<Item = T>>(
+        &self,
+        sink: &str,
+        model: impl Fn(&JobInput<'_>) -> I + Send + Sync + 'static,
+    ) {
+        let shape = Shape::of::<T>();
+        let function: Arc<Model> = Arc::new(move |input| {
+            let mut rows = Vec::new();
+            for record in model(input) {
+                shape.write(&record, rows.push_mut(Vec::new()))?;
+            }
+            Ok(ModelRows { fields: shape.fields(), rows })
+        });
+        let rule = Rule { name: sink.into(), place: Location::caller(), function };
+        self.builder.borrow_mut().rules.expected.push(rule);
     }
 
     /// Reads any stream of a component as records. The fields of a struct are found by their names.

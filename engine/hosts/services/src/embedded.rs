@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::service::{CallKind, DATABASE, Decision, Service, ServiceEvent, StoredRow};
+use crate::service::{CallKind, DATABASE, Decision, Service, ServiceEvent, StoredRow, TableChange};
 use crate::tables::{Tables, changes, sink_name};
 
 /// The address at which the JVM reaches this service.
@@ -25,6 +25,8 @@ enum Message {
     /// An SQLSTATE and its message.
     Error(String, String),
     Done(Vec<RowChange>),
+    /// The rows with which the set-up has filled the tables.
+    Filled(Vec<RowChange>),
 }
 
 /// A table, the key and the other columns of a row, and the change in its number of copies.
@@ -43,9 +45,25 @@ pub struct EmbeddedDatabase {
     /// The rows that the input has added, and the earlier rows that it has removed.
     added: Tables,
     removed: Tables,
+    /// The changes that are not taken yet, if anybody takes them.
+    table_changes: Option<Vec<TableChange>>,
+    has_first_rows: bool,
 }
 
 impl EmbeddedDatabase {
+    /// Creates a database. Only one that `keeps_changes` has any for `take_table_changes`.
+    pub fn new(keeps_changes: bool) -> EmbeddedDatabase {
+        EmbeddedDatabase { table_changes: keeps_changes.then(Vec::new), ..Default::default() }
+    }
+
+    fn keep(&mut self, rows: &[RowChange], is_initial: bool) {
+        let Some(changes) = &mut self.table_changes else { return };
+        for RowChange(table, key, value, copies) in rows {
+            let row = StoredRow { key: key.clone(), value: value.clone(), effect: 0 };
+            changes.push(TableChange { sink: sink_name(table), row, copies: *copies, is_initial });
+        }
+    }
+
     fn handle(&mut self, connection: u64, message: Message) {
         let call = |kind| ServiceEvent::Call { system: DATABASE.into(), kind };
         let event = match message {
@@ -53,7 +71,15 @@ impl EmbeddedDatabase {
             Message::Commit => call(CallKind::Commit),
             Message::LockWait => ServiceEvent::LockWait,
             Message::Error(code, message) => ServiceEvent::Error { code, message },
+            Message::Filled(rows) => {
+                // Several connections can have been asked.
+                if !std::mem::replace(&mut self.has_first_rows, true) {
+                    self.keep(&rows, true);
+                }
+                return;
+            }
             Message::Done(rows) => {
+                self.keep(&rows, !self.has_input_begun);
                 if !rows.is_empty() && self.has_input_begun {
                     self.effects += 1;
                     rows.into_iter().for_each(|change| self.apply(change));
@@ -111,7 +137,9 @@ impl Service for EmbeddedDatabase {
             Decision::Proceed if self.shifts_ids => b's',
             Decision::Proceed => b'p',
         };
-        self.events.push_back((connection, ServiceEvent::Permit(vec![permit])));
+        let needs_first_rows = self.table_changes.is_some() && !self.has_first_rows;
+        let letter = if needs_first_rows { permit.to_ascii_uppercase() } else { permit };
+        self.events.push_back((connection, ServiceEvent::Permit(vec![letter])));
     }
 
     fn begin_input(&mut self, shifts_ids: bool) -> Result<(), String> {
@@ -121,6 +149,10 @@ impl Service for EmbeddedDatabase {
 
     fn sinks(&mut self) -> Result<Option<Tables>, String> {
         Ok(Some(changes(&self.removed, &self.added)))
+    }
+
+    fn take_table_changes(&mut self) -> Result<Vec<TableChange>, String> {
+        Ok(self.table_changes.as_mut().map(std::mem::take).unwrap_or_default())
     }
 }
 

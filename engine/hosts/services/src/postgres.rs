@@ -14,8 +14,10 @@ use self::backend::{Backend, Message, PROTOCOL_3, Silence};
 use self::server::{ADMIN, APPLICATION, Cluster, Server};
 use self::session::{Session, Stage, Transaction};
 use crate::budget::Budget;
-use crate::service::{CallKind, DATABASE, Decision, POSTGRES_TLS, Service, ServiceEvent};
-use crate::tables::{Tables, changes};
+use crate::service::{
+    CallKind, DATABASE, Decision, POSTGRES_TLS, Service, ServiceEvent, TableChange,
+};
+use crate::tables::{Tables, changes, difference};
 
 mod backend;
 mod server;
@@ -77,6 +79,7 @@ impl Postgres {
             events: VecDeque::new(),
             shifts_ids: false,
             before_input: None,
+            taken: None,
             changes: Tables::new(),
             is_read: true,
         }))
@@ -103,6 +106,8 @@ struct Database {
     events: VecDeque<(u64, ServiceEvent)>,
     shifts_ids: bool,
     before_input: Option<Tables>,
+    /// The tables at the last call of `take_table_changes`.
+    taken: Option<Tables>,
     changes: Tables,
     /// Whether `changes` is current.
     is_read: bool,
@@ -367,6 +372,19 @@ impl Service for Database {
             (self.changes, self.is_read) = (changes(before, &after), true);
         }
         Ok(Some(self.changes.clone()))
+    }
+
+    fn take_table_changes(&mut self) -> Result<Vec<TableChange>, String> {
+        let Some(first) = &self.before_input else { return Ok(Vec::new()) };
+        let Some(now) = tables::read(&mut self.reader)? else { return Ok(Vec::new()) };
+        let changes = match &self.taken {
+            Some(taken) => difference(taken, &now, false),
+            None => {
+                [difference(&Tables::new(), first, true), difference(first, &now, false)].concat()
+            }
+        };
+        self.taken = Some(now);
+        Ok(changes)
     }
 }
 

@@ -70,6 +70,16 @@ pub struct StoredRow {
     pub effect: u64,
 }
 
+/// A change in the number of copies of a row of a table.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableChange {
+    pub sink: String,
+    pub row: StoredRow,
+    pub copies: i64,
+    /// Whether it has happened before the input.
+    pub is_initial: bool,
+}
+
 pub trait Service {
     /// Accepts a connection to `address`, which is `HOST:PORT`.
     fn open(&mut self, connection: u64, address: &str);
@@ -96,4 +106,11 @@ pub trait Service {
     /// # Errors
     /// As [`Service::poll`].
     fn sinks(&mut self) -> Result<Option<BTreeMap<String, Vec<StoredRow>>>, String>;
+    /// Returns the committed changes of tables since the last call. Together they give all rows.
+    ///
+    /// # Errors
+    /// As [`Service::poll`].
+    fn take_table_changes(&mut self) -> Result<Vec<TableChange>, String> {
+        Ok(Vec::new())
+    }
 }

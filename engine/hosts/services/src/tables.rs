@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use crate::service::StoredRow;
+use crate::service::{StoredRow, TableChange};
 
 /// Rows by the name of their sink.
 pub(crate) type Tables = BTreeMap<String, Vec<StoredRow>>;
@@ -12,6 +12,22 @@ pub(crate) type Tables = BTreeMap<String, Vec<StoredRow>>;
 /// Takes the name of a table with its schema.
 pub(crate) fn sink_name(table: &str) -> String {
     format!("db/{}", table.trim_start_matches("public."))
+}
+
+/// Returns the changes that turn the tables `before` into those `after`.
+pub(crate) fn difference(before: &Tables, after: &Tables, is_initial: bool) -> Vec<TableChange> {
+    let mut changes = BTreeMap::new();
+    for (tables, copies) in [(before, -1), (after, 1)] {
+        for (sink, rows) in tables {
+            for row in rows {
+                let identity = (sink, row.key.to_string(), row.value.to_string());
+                let new =
+                    || TableChange { sink: sink.clone(), row: row.clone(), copies: 0, is_initial };
+                changes.entry(identity).or_insert_with(new).copies += copies;
+            }
+        }
+    }
+    changes.into_values().filter(|change| change.copies != 0).collect()
 }
 
 /// Returns the rows that are new or changed, and for each that is gone a row `{"deleted": ROW}`.

@@ -1,19 +1,21 @@
 //! The baseline: a committed file of known failures, which do not fail a campaign.
 //!
-//! After the version, each line is `JOB: SIGNATURE`, optionally followed by ` # ` and a comment.
-//! Lines that begin with `#` are comments. `JOB` is the identity of a job, with paths from the
-//! folder of the baseline, or `**/NAME` for the only job of that name.
+//! After the version, each line is `JOB: SIGNATURE`, optionally followed by ` | rows: ` and an
+//! [`Extent`], and by ` # ` and a comment. Lines that begin with `#` are comments. `JOB` is the
+//! identity of a job, with paths from the folder of the baseline, or `**/NAME` for the only job of
+//! that name.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use stormglass_runner::stored::{self, Format};
 use stormglass_runner::verdict::Verdict;
 
-use self::text::{HEADER, entry};
+use self::text::{EXTENT, HEADER, entry, extent};
 use super::args::ReportArgs;
 use super::folder::CommandEnd;
 use super::results::JobResults;
-use super::tally::Tally;
+use super::tally::{Extent, Tally};
 use crate::command::guard::{self, FileKind};
 use crate::command::job_id::project_root;
 use crate::command::job_reference::{JobReference, relative};
@@ -44,6 +46,15 @@ fn signature<'a>(line: &'a str, names: &[String]) -> Option<&'a str> {
     names.iter().find_map(|name| entry(line).strip_prefix(name)?.strip_prefix(": "))
 }
 
+/// Failures by their signatures.
+type Failures = BTreeMap<String, Option<Extent>>;
+
+/// Returns the failures that a text has for the job with these `names`.
+fn known_failures(text: &str, names: &[String]) -> Failures {
+    let failure = |line| Some((signature(line, names)?.into(), extent(line).ok()?));
+    text.lines().filter_map(failure).collect()
+}
+
 /// Returns the text of a baseline in today's version. A missing file has no failures.
 fn read_text(path: &Path) -> Result<String, String> {
     if !path.exists() {
@@ -52,11 +63,15 @@ fn read_text(path: &Path) -> Result<String, String> {
     let text = output::read(path)?;
     let migrated = stored::migrate_baseline(&text);
     let migrated = migrated.map_err(|why| format!("{}: {why}", path.display()))?;
-    for (number, line) in (1..).zip(text.lines().map(entry)) {
-        if !line.is_empty() && !line.contains(": ") {
+    for (number, line) in (1..).zip(text.lines()) {
+        let (place, failure) = (format!("{}:{number}", path.display()), entry(line));
+        if !failure.is_empty() && !failure.contains(": ") {
             let help = "write JOB: SIGNATURE, as --update-baseline does";
-            let place = format!("{}:{number}", path.display());
-            return Err(format!("{place}: `{line}` is not a failure\nhelp: {help}"));
+            return Err(format!("{place}: `{failure}` is not a failure\nhelp: {help}"));
+        }
+        if let Err(why) = extent(line) {
+            let help = "delete the line from its `|` on, and run --update-baseline";
+            return Err(format!("{place}: {why}\nhelp: {help}"));
         }
     }
     Ok(migrated)
@@ -92,8 +107,7 @@ impl Baseline {
         let jobs = Vec::from_iter(all_results.iter().map(|results| &results.cases.reference));
         self.jobs = jobs.iter().map(|job| self.names_of(job, &jobs)).collect();
         for (results, names) in all_results.iter_mut().zip(&self.jobs) {
-            let known = self.text.lines().filter_map(|line| signature(line, names));
-            results.tally.known = known.map(String::from).collect();
+            results.tally.known = known_failures(&self.text, names);
         }
     }
 
@@ -140,9 +154,10 @@ impl Baseline {
             if is_complete && is_conclusive(tally, args) {
                 let seen = seen_failures(tally);
                 let is_resolved = |id: &&String| {
-                    !seen.contains(id) && tally.obligations.has_checked(id, tally.disturbed > 0)
+                    !seen.contains_key(*id)
+                        && tally.obligations.has_checked(id, tally.disturbed > 0)
                 };
-                tally.resolved = tally.known.iter().filter(is_resolved).cloned().collect();
+                tally.resolved = tally.known.keys().filter(is_resolved).cloned().collect();
             }
         }
         if !self.is_updated {
@@ -157,36 +172,48 @@ impl Baseline {
         })?;
         for (JobResults { tally, .. }, names) in all_results.iter_mut().zip(&self.jobs) {
             text = updated(&text, names, &seen_failures(tally), &tally.resolved);
-            tally.known =
-                text.lines().filter_map(|line| signature(line, names)).map(String::from).collect();
+            tally.known = known_failures(&text, names);
         }
         output::write(&self.path, text.as_bytes())
     }
 }
 
-/// Returns the signatures of the failures of a job's seeds and pinned cases.
-fn seen_failures(tally: &Tally) -> Vec<String> {
-    let pinned = tally.pinned.values().flat_map(|run| run.signatures.clone());
-    tally.failures.iter().map(|group| group.signature.id()).chain(pinned).collect()
+/// Returns the failures of a job's seeds and pinned cases, as an update stores them.
+fn seen_failures(tally: &Tally) -> Failures {
+    let known = |id: &String| tally.known.get(id).cloned().flatten();
+    let pinned = tally.pinned.values().flat_map(|run| &run.signatures);
+    let mut seen = Failures::from_iter(pinned.map(|id| (id.clone(), known(id))));
+    for group in &tally.failures {
+        let id = group.signature.id();
+        let extent = match (known(&id), Extent::of(group, tally.runs)) {
+            (Some(known), Some(found)) => Some(known.updated(&found, tally.runs)),
+            (known, found) => found.or(known),
+        };
+        seen.insert(id, extent);
+    }
+    seen
 }
 
 /// Returns `text` with the `seen` failures of the job with these `names`, and without its
 /// `resolved` ones. All its lines then have its identity.
-fn updated(text: &str, names: &[String], seen: &[String], resolved: &[String]) -> String {
+fn updated(text: &str, names: &[String], seen: &Failures, resolved: &[String]) -> String {
+    let mut failures = known_failures(text, names);
+    failures.extend(seen.clone());
+    let line_of = |id: &str| match failures.get(id) {
+        Some(Some(extent)) => format!("{}: {id}{EXTENT}{extent}", names[0]),
+        _ => format!("{}: {id}", names[0]),
+    };
     let mut lines = Vec::new();
     for line in text.lines() {
         match signature(line, names) {
             Some(id) if resolved.iter().any(|resolved| resolved == id) => {}
-            Some(id) => {
-                let comment = line.find(" # ").map_or("", |start| &line[start..]);
-                lines.push(format!("{}: {id}{comment}", names[0]));
-            }
+            Some(id) => lines.push(line_of(id) + line.find(" # ").map_or("", |at| &line[at..])),
             None => lines.push(line.to_string()),
         }
     }
-    for id in seen {
+    for id in seen.keys() {
         if lines.iter().all(|line| signature(line, names) != Some(id)) {
-            lines.push(format!("{}: {id}", names[0]));
+            lines.push(line_of(id));
         }
     }
     lines.join("\n") + "\n"

@@ -197,7 +197,7 @@ impl Campaign<'_> {
                     limits.record_write_error(recorder.record(index, tally, row));
                 }
                 let mut signatures = row.failures.iter().map(|failure| &failure.signature);
-                let new = signatures.find(|signature| tally.is_new(signature));
+                let new = signatures.find(|signature| !tally.known.contains_key(&signature.id()));
                 progress.record_run(row.seed, row.vacuous, new.map(ToString::to_string));
                 limits.on_run(row, new.is_some())
             };

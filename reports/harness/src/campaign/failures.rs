@@ -112,7 +112,7 @@ impl Reproducer<'_> {
         for is_new in [true, false] {
             for JobResults { job, cases, tally, failures } in &mut *all_results {
                 let groups = tally.failures.iter().cloned();
-                for group in groups.filter(|group| tally.is_new(&group.signature) == is_new) {
+                for group in groups.filter(|group| tally.is_new(group) == is_new) {
                     let mut first = cases.first_cases().remove(&group.signature);
                     first.take_if(|path| !path.exists());
                     let rerun = || shell::command(&job.run_arguments(group.seed));

@@ -86,7 +86,7 @@ fn add_failures(page: &mut Page, all_results: &[JobResults], terminal: Terminal)
             let (job, runs) = (&tally.scenario, failure.format_runs(tally));
             let name = format!("{signature}{}", failure.faults());
             let mut part = PagePart::new(Urgency::Failure);
-            if !tally.is_new(signature) {
+            if !tally.is_new(&failure.group) {
                 part.urgency = Urgency::Accepted;
                 part.line(failure.status(), format!("{job}: {}, in {runs}", signature.id()));
             } else if let Some((_, first)) = reported.iter().find(|(other, _)| *other == name) {

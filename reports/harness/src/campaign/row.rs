@@ -6,9 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use stormglass_runner::difference::{AnomalyCounts, RowDifference};
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
+use stormglass_sim::hash::fingerprint;
+use stormglass_sim::units::Names;
 
 use crate::report::obligation::{Level, Obligations};
 
@@ -68,6 +71,58 @@ pub struct RunFailure {
     pub signature: Signature,
     /// Human-readable description of the violation.
     pub sentence: String,
+    /// The wrong rows, if the violation is about those of a sink.
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub rows: Option<WrongRows>,
+}
+
+/// A way in which a row is wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Names)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "cli", serde(rename_all = "kebab-case"))]
+pub enum Anomaly {
+    /// The sink lacks it.
+    Missing,
+    /// It was not expected.
+    Changed,
+    /// It is a duplicate.
+    Repeated,
+}
+
+/// The wrong rows of a sink in one or more runs.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+pub struct WrongRows {
+    pub(super) anomalies: BTreeSet<Anomaly>,
+    /// The hashes of the rows that are wrong in all of these runs, as far as they are listed.
+    pub(super) common: BTreeSet<u32>,
+    /// Whether the runs differ in their wrong rows.
+    pub(super) is_varying: bool,
+}
+
+impl WrongRows {
+    /// Returns the wrong rows of a run that has only counted them.
+    pub fn counted(counts: AnomalyCounts) -> WrongRows {
+        let numbers = [counts.missing, counts.changed, counts.repeated];
+        let found = Anomaly::ALL.iter().zip(numbers).filter(|(_, number)| *number > 0);
+        let anomalies = found.map(|(anomaly, _)| *anomaly).collect();
+        WrongRows { anomalies, common: BTreeSet::new(), is_varying: false }
+    }
+
+    /// Returns the wrong rows of a run that lists them.
+    pub fn listed(difference: &RowDifference<String>) -> WrongRows {
+        let missing = difference.missing.iter().map(|row| format!("-{row}"));
+        let rows = missing.chain(difference.surplus().cloned());
+        let common = rows.map(|row| fingerprint(row.as_bytes()) as u32).collect();
+        WrongRows { common, ..WrongRows::counted(difference.counts(0, |_| ())) }
+    }
+
+    /// Adds those of other runs.
+    pub(super) fn merge(&mut self, other: WrongRows) {
+        self.is_varying |= other.is_varying || self.common != other.common;
+        self.common.retain(|row| other.common.contains(row));
+        self.anomalies.extend(other.anomalies);
+    }
 }
 
 /// The reason why a run is inconclusive.

@@ -57,7 +57,7 @@ impl CampaignSummary<'_> {
         };
         let mut findings = Vec::new();
         for tally @ Tally { scenario, missing, .. } in &self.tallies {
-            let new = tally.failures.iter().filter(|group| tally.is_new(&group.signature));
+            let new = tally.failures.iter().filter(|group| tally.is_new(group));
             let kind = if tally.known.is_empty() { "" } else { ", with a new failure" };
             findings
                 .push((Verdict::of(new.map(|group| group.verdict)), part_of_scope(failed) + kind));
@@ -269,7 +269,8 @@ fn add_history(tally: &Tally, page: &mut Page) {
         page.line(Urgency::Note, "pinned", format!("{passed} of {cases} of {job} passed"));
     }
     for id in &tally.resolved {
-        let advice = if tally.known.contains(id) { "; --update-baseline removes it" } else { "" };
+        let advice =
+            if tally.known.contains_key(id) { "; --update-baseline removes it" } else { "" };
         let text = format!("{job}: {id}, in none of {}{advice}", plural(tally.runs, "run"));
         page.line(Urgency::Accepted, "resolved", text);
     }

@@ -3,7 +3,7 @@
 //!
 //! Tallies add up in any order, so shards store and merge their tallies instead of their runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use serde_json::Value;
@@ -12,13 +12,15 @@ use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::hash::fingerprint;
 
+pub use self::extent::Extent;
 use super::distribution::RunDistribution;
-use super::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
+use super::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow, WrongRows};
 use super::seeds::Seeds;
 use crate::exit::CommandError;
 use crate::report::obligation::Obligations;
 use crate::text::page::Terminal;
 
+mod extent;
 #[cfg(test)]
 mod tests;
 
@@ -117,9 +119,10 @@ pub struct Tally {
     /// The presenter of `counts`.
     #[cfg_attr(feature = "cli", serde(skip))]
     pub coverage: Box<dyn Coverage>,
-    /// The signatures that the baseline has for this job, by [`Signature::id`].
+    /// The signatures that the baseline has for this job, by [`Signature::id`]. One without an
+    /// extent covers any wrong rows.
     #[cfg_attr(feature = "cli", serde(skip))]
-    pub known: BTreeSet<String>,
+    pub known: BTreeMap<String, Option<Extent>>,
     /// The known signatures that the finished campaign has not shown.
     #[cfg_attr(feature = "cli", serde(skip))]
     pub resolved: Vec<String>,
@@ -189,6 +192,19 @@ pub struct FailureGroup {
     pub digest: String,
     /// Description of the violation in the run with `seed`.
     pub sentence: String,
+    /// The wrong rows of all these runs.
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "Option::is_none"))]
+    pub rows: Option<WrongRows>,
+}
+
+impl FailureGroup {
+    fn absorb(&mut self, other: FailureGroup) {
+        self.seeds += other.seeds;
+        if let Some(more) = other.rows {
+            let rows = self.rows.get_or_insert_with(|| more.clone());
+            rows.merge(more);
+        }
+    }
 }
 
 /// The result of a pinned case that a campaign ran before its seeds.
@@ -249,13 +265,13 @@ impl WarningGroup {
 }
 
 /// Adds groups of runs to those in `groups`. Of two that are alike, the one with the lower `rank`
-/// stays, and gets the runs of both.
+/// stays, and `absorb` adds the other to it.
 fn add_groups<G, R: Ord>(
     groups: &mut Vec<G>,
     more: Vec<G>,
     is_like: fn(&G, &G) -> bool,
     rank: fn(&G) -> R,
-    runs: fn(&mut G) -> &mut u64,
+    absorb: fn(&mut G, G),
 ) {
     for mut new in more {
         let Some(known) = groups.iter_mut().find(|known| is_like(known, &new)) else {
@@ -265,7 +281,7 @@ fn add_groups<G, R: Ord>(
         if rank(&new) < rank(known) {
             std::mem::swap(known, &mut new);
         }
-        *runs(known) += *runs(&mut new);
+        absorb(known, new);
     }
 }
 
@@ -362,7 +378,7 @@ impl Tally {
         if let Some(reason) = row.inconclusive.clone() {
             run.inconclusive_reasons.push(InconclusiveGroup { seeds: 1, first_seed: seed, reason });
         }
-        for (position, RunFailure { signature, sentence }) in
+        for (position, RunFailure { signature, sentence, rows }) in
             row.failures.iter().cloned().enumerate()
         {
             let (verdict, faults, digest) = (row.verdict, row.effective_faults, row.digest.clone());
@@ -375,6 +391,7 @@ impl Tally {
                 faults,
                 digest,
                 sentence,
+                rows,
             };
             run.failures.push(group);
         }
@@ -417,36 +434,38 @@ impl Tally {
             other.warnings,
             WarningGroup::is_like,
             |group| group.first_seed,
-            |group| &mut group.seeds,
+            |group, other| group.seeds += other.seeds,
         );
         add_groups(
             &mut self.inconclusive_reasons,
             other.inconclusive_reasons,
             |a, b| a.reason.is_like(&b.reason),
             |group| group.first_seed,
-            |group| &mut group.seeds,
+            |group, other| group.seeds += other.seeds,
         );
         add_groups(
             &mut self.failures,
             other.failures,
             |a, b| a.signature == b.signature,
             |group| (group.faults, group.seed),
-            |group| &mut group.seeds,
+            FailureGroup::absorb,
         );
         self.warnings.sort_by(|a, b| (a.first_seed, &a.sentence).cmp(&(b.first_seed, &b.sentence)));
         self.inconclusive_reasons.sort_by_key(|group| group.first_seed);
         self.failures.sort_by(|a, b| a.signature.cmp(&b.signature));
     }
 
-    /// Whether the baseline lacks a signature.
-    pub fn is_new(&self, signature: &Signature) -> bool {
-        !self.known.contains(&signature.id())
+    /// Whether the baseline lacks a failure, or has it with other wrong rows.
+    pub fn is_new(&self, group: &FailureGroup) -> bool {
+        let Some(known) = self.known.get(&group.signature.id()) else { return true };
+        let extents = known.as_ref().zip(Extent::of(group, self.runs));
+        extents.is_some_and(|(known, found)| !known.covers(&found, self.runs))
     }
 
     /// Returns the number of runs with a new failure. A run with several can count more than once,
     /// but the result never exceeds the number of failed runs.
     pub fn newly_failed(&self) -> u64 {
-        let new = self.failures.iter().filter(|group| self.is_new(&group.signature));
+        let new = self.failures.iter().filter(|group| self.is_new(group));
         new.map(|group| group.seeds).sum::<u64>().min(self.failed)
     }
 
@@ -461,6 +480,6 @@ impl Tally {
 
     /// Whether a pinned case still fails, but only with failures that the baseline has.
     pub fn is_ongoing(&self, PinnedRun { signatures, .. }: &PinnedRun) -> bool {
-        !signatures.is_empty() && signatures.iter().all(|id| self.known.contains(id))
+        !signatures.is_empty() && signatures.iter().all(|id| self.known.contains_key(id))
     }
 }

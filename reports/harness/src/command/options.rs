@@ -48,7 +48,7 @@ impl GlobalOptions {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FaultOption {
-    /// Inject only this fault, e.g. "crash worker-1 at 2s", or `none`; may be repeated
+    /// Inject only this, e.g. "crash worker-1 at 2s", or `none`; may be repeated
     ///
     /// FAULT is the one-line form of a [[fault]] table, or an inline TOML table.
     #[arg(long = "fault", value_name = "FAULT", help_heading = heading::FAULTS)]

@@ -11,6 +11,7 @@ use std::path::{Component, Path, PathBuf};
 
 use clap::{Arg, ArgAction, Command};
 use serde::de::DeserializeOwned;
+use stormglass_runner::rule::is_query;
 use stormglass_runner::stored::{Format, VERSION_KEY, migrate_project_key};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode, suggest};
 use toml::Spanned;
@@ -368,6 +369,7 @@ impl Expansion<'_> {
 pub(super) fn is_path(option: &Arg, value: &str) -> bool {
     match (option.get_id().as_str(), value, form_of(option)) {
         ("flink", "auto", _) | ("expected", "none", _) => false,
+        ("expected", query, _) if is_query(query) => false,
         (.., "PLACE") => !value.contains(':'),
         (.., form) => ["FILE", "DIR", "JAR", "PATH"].iter().any(|end| form.ends_with(end)),
     }

@@ -145,6 +145,7 @@ pub(super) fn check_whole_job(
     let is_accepted = Policy::of(options).allow_untested.iter().any(|name| name == "rows");
     let problem = match invariant {
         "expected-rows" if !is_exercised("expect") => "compares no expected rows",
+        "always" if !is_exercised("always") => "checks no rule",
         "threshold" if !is_exercised("threshold") => "checks no threshold",
         _ if obligations.has("rows") && !is_exercised("rows") && !is_accepted => "writes no row",
         _ => return None,

@@ -1,7 +1,8 @@
 //! `--snapshot`: compares the rows and the history of a run with stored files, or stores them.
 //!
 //! The rows are the final contents of the sinks. The *history* lists the run's faults and their
-//! effects, as text that stays stable under small changes to the job.
+//! effects, as text that stays stable under small changes to the job. Generated input is stored with
+//! them, for later runs to read.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use similar::TextDiff;
 use stormglass_runner::stored::Format;
 
 use crate::case_file;
-use crate::job::{Result, Run};
+use crate::job::{Result, Run, SNAPSHOT_INPUT};
 use crate::output::{self, Unwritable};
 use crate::report::PagePart;
 use crate::text::page::printable;
@@ -31,16 +32,21 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 #[cfg(test)]
 mod tests;
 
-fn snapshots(run: &dyn Run) -> [(&'static str, String); 2] {
-    [(ROWS, run.rows_snapshot()), (HISTORY, run.history())]
+/// Returns the contents of a snapshot in a version of the format.
+fn contents(run: &dyn Run, name: &str, version: u32) -> String {
+    match (name, version) {
+        (HISTORY, _) => run.history(),
+        (_, 1) => run.rows_snapshot(),
+        _ => run.stable_rows_snapshot(),
+    }
 }
 
-/// Returns the line of a snapshot with its version, which may be empty, and the other lines.
-fn read(path: &Path) -> Result<(String, String)> {
+/// Returns the version of a snapshot, the line with it, which may be empty, and the other lines.
+fn read(path: &Path) -> Result<(u32, String, String)> {
     let text = output::read(path)?;
     let split = Format::Snapshot.split_version_line(&text);
-    let (_, lines) = split.map_err(|why| format!("{}: {why}", path.display()))?;
-    Ok((text[..text.len() - lines.len()].into(), lines.into()))
+    let (version, lines) = split.map_err(|why| format!("{}: {why}", path.display()))?;
+    Ok((version, text[..text.len() - lines.len()].into(), lines.into()))
 }
 
 /// Refuses snapshots that a newer release has stored.
@@ -50,7 +56,10 @@ pub(super) fn check_versions(folder: &Path) -> Result<()> {
 }
 
 pub(super) fn store(run: &dyn Run, folder: &Path) -> std::result::Result<(), Unwritable> {
-    for (name, text) in snapshots(run) {
+    let snapshots =
+        [ROWS, HISTORY].map(|name| (name, contents(run, name, Format::Snapshot.version())));
+    let input = run.generated_input().map(|rows| (SNAPSHOT_INPUT, rows));
+    for (name, text) in snapshots.into_iter().chain(input) {
         case_file::write(&folder.join(name), &(Format::Snapshot.version_line() + &text))?;
     }
     Ok(())
@@ -59,13 +68,14 @@ pub(super) fn store(run: &dyn Run, folder: &Path) -> std::result::Result<(), Unw
 /// Adds any differences between the run and the stored snapshots to `part`, a section of the
 /// report.
 pub(super) fn compare(run: &dyn Run, folder: &Path, part: &mut PagePart) -> Result<()> {
-    for (name, text) in snapshots(run) {
+    for name in [ROWS, HISTORY] {
         let path = folder.join(name);
         if !path.exists() {
             part.line("snapshot", format!("{} does not exist yet", path.display()));
             continue;
         }
-        let (version_line, lines) = read(&path)?;
+        let (version, version_line, lines) = read(&path)?;
+        let text = contents(run, name, version);
         // With the stored version line in both, the diff has the file's line numbers.
         let old = Vec::from_iter(version_line.lines().chain(lines.lines()));
         let new = Vec::from_iter(version_line.lines().chain(text.lines()));

@@ -26,6 +26,7 @@ pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
     let failures = outcome.failure.iter().map(|failure| RunFailure {
         signature: failure.signature(),
         sentence: report.sentence(failure),
+        rows: None,
     });
     let inconclusive = (verdict == Verdict::Inconclusive).then(|| match outcome.is_undecided {
         true => InconclusiveSummary::new("undecided", "too-many-orders", report.reason()),

@@ -128,7 +128,7 @@ impl Obligation {
 pub fn name_of_check(invariant: &str, component: &str) -> String {
     match invariant {
         "expected-rows" => format!("expect:{component}"),
-        "threshold" => format!("threshold:{component}"),
+        "threshold" | "always" => format!("{invariant}:{component}"),
         _ => invariant.into(),
     }
 }

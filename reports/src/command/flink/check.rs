@@ -54,6 +54,9 @@ pub(super) mod runs;
 pub(crate) mod saved;
 pub(super) mod user_data;
 
+/// The default of `--seeds`.
+const DEFAULT_SEEDS: &str = "300";
+
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("facts", |facts| facts.hide_short_help(false)))]
@@ -64,7 +67,8 @@ pub struct CheckArgs {
     #[arg(value_name = "SQL", hide_short_help = true)]
     pub more: Vec<String>,
     /// Seeds for each kind of generated input: N, A..B or A..=B
-    #[arg(short, long, value_name = "SEEDS", default_value = "300", value_parser = values::seeds)]
+    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    #[arg(default_value = DEFAULT_SEEDS)]
     #[arg(help_heading = "Search")]
     pub seeds: Range<u64>,
     /// Also test a hazard (a cause of silently wrong rows) that is off by default, e.g. duplicates,
@@ -176,6 +180,7 @@ pub(super) fn examine_job(
     files: &Files,
     registry: &Registry,
 ) -> Result<Examined, Error> {
+    let registry = &files::hosts::comparing_rows(registry.clone());
     let job = CheckedJob::load(&scenario, registry)?;
     let parsed = job.parsed;
     let mut given = GivenData::of_facts(parsed.script(), &scenario)?;

@@ -8,6 +8,7 @@ use serde::de::IgnoredAny;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::Override;
 use stormglass_harness::command::project_file::parse;
+use stormglass_runner::rule::is_query;
 use toml::{Spanned, Value};
 
 use super::checkout::{join, parent};
@@ -94,7 +95,8 @@ impl ProjectFile {
         } = &mut file;
         // Resolve all paths against the project file's folder.
         let lists = [scripts, init, catalog, exclude, functions].into_iter().flatten();
-        let row_files = samples.values_mut().chain(expected.values_mut());
+        let row_files =
+            samples.values_mut().chain(expected.values_mut().filter(|rows| !is_query(rows)));
         for name in lists.chain(config).chain(row_files) {
             *name = join(parent(path), &name);
         }
@@ -121,7 +123,8 @@ impl ProjectFile {
     pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
         let lists =
             [&self.scripts, &self.init, &self.catalog, &self.functions].into_iter().flatten();
-        lists.chain(&self.config).chain(self.samples.values()).chain(self.expected.values())
+        let expected = self.expected.values().filter(|rows| !is_query(rows));
+        lists.chain(&self.config).chain(self.samples.values()).chain(expected)
     }
 
     /// Applies the settings under `project`. Each one for a list adds an entry.

@@ -14,7 +14,7 @@ use stormglass_applications::input::read;
 use stormglass_applications::job::ApplicationJob;
 use stormglass_applications::plan::{ApplicationPlan, Target};
 use stormglass_applications::run::OnLine;
-use stormglass_applications::testbed::{Preparation, Testbed, Unprepared};
+use stormglass_applications::testbed::{Preparation, StoredRun, Testbed, Unprepared};
 use stormglass_format::secrets::Secrets;
 use stormglass_harness::campaign::job_count;
 use stormglass_harness::campaign::row::RunRow;
@@ -29,6 +29,7 @@ use stormglass_runner::fault::{FaultKind, ProtocolFault};
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
 use stormglass_sim::time::Instant;
 
 use super::cache::CacheEntry;
@@ -60,7 +61,12 @@ pub(super) struct Application {
     /// The file that names the job, unless the command line does. It needs the user's consent.
     source: Option<String>,
     options: Options,
-    prepared: OnceLock<Prepared>,
+    /// The reference from the cached runs of an earlier command.
+    cached: OnceLock<Option<Prepared>>,
+    /// The reference from runs of this command, which replaces it.
+    fresh: OnceLock<Prepared>,
+    /// Is held while a reference is prepared, so that parallel runs wait for one.
+    preparing: Mutex<()>,
 }
 
 fn print_line(at: Instant, instance: usize, line: &str) {
@@ -85,7 +91,9 @@ impl Application {
             job,
             source,
             options: options.clone(),
-            prepared: OnceLock::new(),
+            cached: OnceLock::new(),
+            fresh: OnceLock::new(),
+            preparing: Mutex::default(),
         })
     }
 
@@ -106,27 +114,43 @@ impl Application {
     /// Performs the baseline runs on first use. If one fails, the inner error is that
     /// run.
     pub(super) fn testbed(&self) -> Result<std::result::Result<&Testbed, Box<CheckedRun>>> {
-        let prepared = match self.prepared.get() {
-            Some(prepared) => prepared,
-            None => {
-                let prepared = self.prepare()?;
-                self.prepared.get_or_init(|| prepared)
-            }
-        };
+        if self.cached.get().is_none() {
+            let stored = self.cache_entry().as_ref().and_then(CacheEntry::read);
+            let prepared = stored.map(|runs| self.prepare(&runs)).transpose()?;
+            self.cached.get_or_init(|| prepared);
+        }
+        let prepared = self.prepared().map_or_else(|| self.prepare_afresh(), Ok)?;
         Ok(prepared.as_ref().map_err(Clone::clone))
     }
 
-    fn prepare(&self) -> Result<Prepared> {
+    fn prepared(&self) -> Option<&Prepared> {
+        self.fresh.get().or(self.cached.get().and_then(Option::as_ref))
+    }
+
+    fn prepare_afresh(&self) -> Result<&Prepared> {
+        let _preparing = self.preparing.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(prepared) = self.fresh.get() {
+            return Ok(prepared);
+        }
+        let prepared = self.prepare(&[])?;
+        Ok(self.fresh.get_or_init(|| prepared))
+    }
+
+    fn cache_entry(&self) -> Option<CacheEntry> {
+        // The logs of a cached run are gone.
+        let is_bypassed = ["no_cache", "logs"].iter().any(|id| self.options.is_given(id));
+        if is_bypassed { None } else { CacheEntry::of(&self.job) }
+    }
+
+    /// Learns the reference. Runs that are not `stored` are made.
+    fn prepare(&self, stored: &[StoredRun]) -> Result<Prepared> {
         let replay = vec!["--allow-programs".into()];
         shell::set_needed_options(shell::NeededOptions { run: Vec::new(), replay });
         if let Some(source) = &self.source {
             self.options.ask_consent(source, &sentences::command(&self.job))?;
         }
         let (status, jobs) = (StatusLine::start(), self.parallel_runs(self.options.value("jobs")));
-        // The logs of a cached run are gone.
-        let is_bypassed = ["no_cache", "logs"].iter().any(|id| self.options.is_given(id));
-        let entry = if is_bypassed { None } else { CacheEntry::of(&self.job) };
-        let stored = entry.as_ref().and_then(CacheEntry::read).unwrap_or_default();
+        let entry = stored.is_empty().then(|| self.cache_entry()).flatten();
         let activity = format!("{}: learning its output from runs without faults", self.job.name);
         if stored.is_empty() {
             status.show_and_log(&activity);
@@ -137,10 +161,10 @@ impl Application {
             runs.push(run);
             status.show_or_log(&format!("{activity}: {} done", runs.len()));
         };
-        let preparation = Preparation { stored: &stored, on_run: &on_run, on_line: self.on_line() };
+        let preparation = Preparation { stored, on_run: &on_run, on_line: self.on_line() };
         match Testbed::prepare(self.job.clone(), jobs, &preparation) {
             Ok(testbed) => {
-                if let Some(entry) = entry.filter(|_| stored.is_empty()) {
+                if let Some(entry) = entry {
                     entry.write(new_runs.into_inner().unwrap_or_default(), testbed.read_files());
                 }
                 options::check_names(&testbed).and(Ok(Ok(testbed)))
@@ -225,7 +249,20 @@ impl ApplicationCase {
         }
     }
 
+    /// A cached reference can be stale, since the cache cannot know all that a job reads. So a run
+    /// that does not pass against one is repeated with a fresh one.
     fn checked_run(&self) -> Result<CheckedRun> {
+        let was_fresh =
+            self.application.testbed().map(|_| self.application.fresh.get().is_some())?;
+        let run = self.run_once()?;
+        if was_fresh || run.verdict() == Verdict::Passed {
+            return Ok(run);
+        }
+        self.application.prepare_afresh()?;
+        self.run_once()
+    }
+
+    fn run_once(&self) -> Result<CheckedRun> {
         let testbed = match self.application.testbed()? {
             Ok(testbed) => testbed,
             Err(unfit) => return Ok(*unfit),
@@ -336,7 +373,7 @@ struct ApplicationRun {
 
 impl ApplicationRun {
     fn report(&self) -> ApplicationReport<'_> {
-        let testbed = self.application.prepared.get().and_then(|prepared| prepared.as_ref().ok());
+        let testbed = self.application.prepared().and_then(|prepared| prepared.as_ref().ok());
         let reference = testbed.map(|testbed| &testbed.reference);
         ApplicationReport { job: &self.application.job, reference, run: &self.run }
     }
@@ -360,6 +397,7 @@ impl Run for ApplicationRun {
         let job = indented(json!(self.application.job));
         let mut saved = self.run.clone();
         saved.outcome.sinks.clear();
+        saved.outcome.table_changes.clear();
         let run = json!(saved);
         let input =
             format!("{{\n  \"plan\": {plan},\n  \"application\": {job},\n  \"run\": {run}\n}}");

@@ -22,6 +22,7 @@ use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
 use stormglass_inputs::file::LineFormat;
 use stormglass_inputs::records::{SampleFormat, read_sample};
+use stormglass_runner::rule::is_query;
 use stormglass_sim::settings::suggest;
 
 use super::storm;
@@ -130,6 +131,8 @@ pub(crate) fn job(
         partitions: args.partitions.unwrap_or(partitions),
         guarantee: serde_json::from_value(args.guarantee.clone().into())?,
         allowed: script.allowed.clone(),
+        always: script.always.clone(),
+        expected: expected_queries(script)?,
         shapes: tables
             .chain(args.streams.iter().map(|sink| (sink.clone(), Shape::Stream)))
             .collect(),
@@ -146,6 +149,22 @@ pub(crate) fn job(
         job.instances = 1;
     }
     Ok(job)
+}
+
+/// Returns the query of each `--expect`.
+fn expected_queries(script: &ScriptArgs) -> Result<BTreeMap<String, String>, CommandError> {
+    let mut queries = BTreeMap::new();
+    for (sink, text) in &script.expected {
+        let text = text.display().to_string();
+        if !is_query(&text) {
+            let problem = format!("--expect {sink}={text}: an application takes a query, no file");
+            return Err(format!("{problem}\nhelp: write '{sink}=SELECT … FROM TOPIC'").into());
+        }
+        if queries.insert(sink.clone(), text).is_some() {
+            return Err(format!("--expect: `{sink}` has two queries\nhelp: keep one").into());
+        }
+    }
+    Ok(queries)
 }
 
 /// Fills an input with the records of its file.

@@ -427,6 +427,14 @@ fn describe_finding(finding: &ApplicationFinding, part: &mut PagePart) {
     if let Cause::Storm(bug) = &finding.cause {
         storm::describe_evidence(bug, part);
     }
+    if let Cause::RuleViolated { commit, .. } = &finding.cause {
+        part.each("added", commit.unexpected.iter().take(MAX_SHOWN_ROWS).cloned());
+        part.each("removed", commit.missing.iter().take(MAX_SHOWN_ROWS).cloned());
+    }
+    if let Cause::UnexpectedRows { difference, .. } = &finding.cause {
+        part.each("missing", difference.missing.iter().take(MAX_SHOWN_ROWS).cloned());
+        part.each("unexpected", difference.surplus().take(MAX_SHOWN_ROWS).cloned());
+    }
     for difference in finding.sink.iter().map(|sink| &sink.difference) {
         let kinds = [
             ("missing", &difference.missing),

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use stormglass_applications::cause::Cause;
-use stormglass_applications::checker::{CheckedRun, InconclusiveKind};
+use stormglass_applications::checker::{ApplicationFinding, CheckedRun, InconclusiveKind};
 use stormglass_applications::outcome::{ApplicationEvent, HistoryEntry};
 use stormglass_applications::plan::EXPIRIES;
 use stormglass_harness::campaign::row::{
-    RunDetails, RunFailure, RunRow, add_given_faults, fault_phase,
+    RunDetails, RunFailure, RunRow, WrongRows, add_given_faults, fault_phase,
 };
 use stormglass_harness::report::obligation::{Level, Obligations};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::fault::FaultKind;
+use stormglass_runner::rule::SqlRule;
 use stormglass_verdict::finding::Invariant;
 
 use super::report::{ApplicationReport, describe_rule};
@@ -48,6 +49,15 @@ impl ApplicationReport<'_> {
             let result = unless(outcome.faults().next().is_none(), "no fault took effect");
             all.add("progress", Level::Guarantee, "the application finishes after faults", result);
         }
+        for rule in self.job.always.iter().map(|text| SqlRule::new(text).name()) {
+            let reason = InconclusiveKind::NeverEvaluated(rule.clone());
+            let result = unless(self.run.inconclusive() == Some(&reason), "it was never evaluated");
+            all.add(&format!("always:{rule}"), Level::Declared, "the rule", result);
+        }
+        for sink in self.job.expected.keys() {
+            let result = unless(!outcome.is_complete(), "the run has not finished");
+            all.add(&format!("expect:{sink}"), Level::Declared, "the expected rows", result);
+        }
         self.add_situations(&mut all, situations);
         self.add_calls(&mut all, situations);
         for (signature, finding) in self.run.signatures() {
@@ -57,6 +67,8 @@ impl ApplicationReport<'_> {
                 (None, _) if let Cause::RefusedRecords { topic, .. } = &finding.cause => {
                     format!("sink:{topic}")
                 }
+                (None, Invariant::Always) => format!("always:{}", signature.component),
+                (None, Invariant::ExpectedRows) => format!("expect:{}", signature.component),
                 (None, Invariant::Progress) => "progress".into(),
                 (None, _) => "tuple-trees".into(),
             });
@@ -129,11 +141,7 @@ impl ApplicationReport<'_> {
             ),
         ];
         for (name, subject, _, is_reached) in situations.into_iter().filter(|entry| entry.2) {
-            let why = match name {
-                "rejected-write" => "outside of transactions, only seeds from 20 on cause it",
-                _ => "no fault has caused it",
-            };
-            all.add(name, level, subject, is_reached.then_some(()).ok_or(why));
+            all.add(name, level, subject, is_reached.then_some(()).ok_or("no fault has caused it"));
         }
     }
 
@@ -198,6 +206,7 @@ impl ApplicationReport<'_> {
         let failures = run.signatures().into_iter().map(|(signature, finding)| RunFailure {
             signature,
             sentence: format!("{}: {}", job.name, sentences::finding(finding)),
+            rows: wrong_rows(finding),
         });
         let mut faults = BTreeMap::<String, u64>::new();
         case::fault_kinds(run).for_each(|kind| *faults.entry(kind).or_default() += 1);
@@ -227,4 +236,12 @@ impl ApplicationReport<'_> {
             },
         }
     }
+}
+
+fn wrong_rows(finding: &ApplicationFinding) -> Option<WrongRows> {
+    if let Cause::UnexpectedRows { difference, .. } = &finding.cause {
+        return Some(WrongRows::listed(difference));
+    }
+    let difference = &finding.sink.as_ref()?.difference;
+    Some(WrongRows::listed(&difference.map(|row| format!("{} {}", row.key, row.value))))
 }

@@ -107,6 +107,14 @@ pub(super) fn finding(finding: &ApplicationFinding) -> String {
             Cause::RefusedRecords { topic, records } => {
                 format!("{} never written to `{topic}`", were(*records, "record"))
             }
+            Cause::RuleViolated { rule, sink, values, lasts, .. } => {
+                let time = if *lasts { "until the end" } else { "until a later one" };
+                let values = values.as_ref().map_or(String::new(), |row| format!(", with {row}"));
+                format!("`{rule}` is false after a commit to {sink}, {time}{values}")
+            }
+            Cause::UnexpectedRows { sink, difference } => {
+                format!("`{sink}` has {}, compared with its query", difference.counts(0, |_| ()))
+            }
             Cause::StuckInstance { .. } => "an instance runs, but has stopped working".into(),
             _ => "the application does not finish its input".into(),
         };
@@ -265,6 +273,13 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
             "a bolt fails them even without faults, and their spout gives them up".into(),
             "ack the records that you mean to drop; `--allow failed-tuples` accepts the loss",
         ),
+        Cause::RuleViolated { lasts: false, .. } => (
+            "readers can see a part of the changes that belong together".into(),
+            "make them visible in one transaction",
+        ),
+        Cause::RuleViolated { .. } | Cause::UnexpectedRows { .. } => {
+            ("the final rows break your rule".into(), "")
+        }
         Cause::Call(bug) => services::describe_bug(bug),
         Cause::Storm(bug) => storm::describe_bug(bug),
         Cause::Unknown => ("unknown: its Kafka requests show no known bug".into(), ""),
@@ -286,6 +301,11 @@ pub(super) fn inconclusive(
             let (sentence, remedy) = services::unserved(address, protocol.as_deref());
             return (sentence, remedy, "unserved");
         }
+        (InconclusiveKind::NeverEvaluated(rule), _) => (
+            format!("the rule `{rule}` was never true or false"),
+            "it must read a sink that gets rows, and select a condition that is not null",
+            "never-evaluated",
+        ),
         (InconclusiveKind::StateOutlivesRun { rows }, _) => (
             format!(
                 "the first run wrote {}, and the second none: its state has outlived the run",

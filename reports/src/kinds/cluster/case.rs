@@ -88,7 +88,7 @@ impl SavedCase {
         let mut recorded = self.case.clone();
         // The user may have corrected the expected rows, but they fit only today's input.
         if inputs.iter().all(|name| copies::is_current(&case, &scenario, files, name)) {
-            for name in job.expected_rows.values() {
+            for name in job.expected_files() {
                 case.files.remove(name);
                 case.files.extend(copies::copy(files, name, None).map(|copy| (name.clone(), copy)));
             }
@@ -101,7 +101,7 @@ impl SavedCase {
         // Generated rows change with the job's own types.
         case.input.take_if(|_| inputs.iter().all(|name| case.files.contains_key(*name)));
         // A file that is too large for a copy can have changed, too.
-        let has_copies = job.expected_rows.values().all(|name| case.files.contains_key(name));
+        let has_copies = job.expected_files().all(|name| case.files.contains_key(name));
         let today = TodaysJob {
             has_new_expected_rows: recorded.files != self.case.files || !has_copies,
             recorded,

@@ -173,7 +173,7 @@ impl Job for ClusterJob {
         let Some((setup, run)) = trials.and_then(|trials| trials.take(seed)) else {
             return self.rerun(seed);
         };
-        let mut outcome = run.finish();
+        let mut outcome = run.finish().unless_rule_is_invalid()?;
         if !outcome.violations().is_empty() {
             outcome.input.digest = setup.file_digest();
         }
@@ -184,7 +184,8 @@ impl Job for ClusterJob {
     fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
         let (mut setup, _) = self.setup(seed)?;
         setup.record.edge_cases = self.scenario.generate.is_some();
-        let run = ClusterRun::new(&self.context, &self.files, &setup, setup.clone().run());
+        let outcome = setup.clone().run().unless_rule_is_invalid()?;
+        let run = ClusterRun::new(&self.context, &self.files, &setup, outcome);
         Ok(Box::new(run.with_obligations(&self.scenario, &setup)))
     }
 }

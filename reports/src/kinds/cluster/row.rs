@@ -11,11 +11,15 @@ use stormglass_format::allowance::Concern;
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_generators::jobs::SEPARATOR;
 use stormglass_harness::campaign::distribution::RunDistribution;
-use stormglass_harness::campaign::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
+use stormglass_harness::campaign::row::{
+    InconclusiveSummary, RunDetails, RunFailure, RunRow, WrongRows,
+};
 use stormglass_harness::report::obligation::Obligations;
+use stormglass_runner::difference::RowDifference;
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{InconclusiveReason, Quantiles, RunOutcome, Verdict, Why};
 use stormglass_verdict::checks::Skipped;
+use stormglass_verdict::finding::Finding;
 
 use crate::summary::Report;
 use crate::text::Wording;
@@ -24,7 +28,8 @@ use crate::text::Wording;
 mod tests;
 
 /// The kinds of warning that limit a pass, each with the words for the campaign's first line.
-const CAVEATS: [(&str, &str); 9] = [
+const CAVEATS: [(&str, &str); 10] = [
+    ("unstable-rows", "with a sink whose rows differ even without faults"),
     ("no-rows", "in which no sink received a row"),
     ("open-rows", "checked only for correct operator restores"),
     ("untested-sink", "tested only up to the input of a sink"),
@@ -125,11 +130,36 @@ fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
     drew
 }
 
+fn wrong_rows(finding: &Finding) -> Option<WrongRows> {
+    match finding {
+        Finding::ResultRepeated { example, .. }
+        | Finding::TableDiffers { example, .. }
+        | Finding::FlinkDiffers { example, .. }
+        | Finding::OperatorDiverged { example, .. }
+        | Finding::HazardOccurred { example, .. } => {
+            let mut difference = RowDifference::default();
+            for (row, copies) in &example.0 {
+                difference.add(
+                    Vec::from_iter(row.iter().map(ToString::to_string)).join(", "),
+                    0,
+                    copies.signum(),
+                );
+            }
+            Some(WrongRows::listed(&difference))
+        }
+        _ => {
+            let listed = finding.listed_rows().map(|(_, rows)| WrongRows::listed(rows));
+            listed.or_else(|| finding.wrong_rows().map(|(_, counts)| WrongRows::counted(counts)))
+        }
+    }
+}
+
 /// Returns the row of a run.
 pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
     let (outcome, names) = (report.outcome, report.names());
     let failures = outcome.signatures(report.topology).into_iter().map(|(signature, violation)| {
-        RunFailure { signature, sentence: names.finding(&violation.finding) }
+        let finding = &violation.finding;
+        RunFailure { signature, sentence: names.finding(finding), rows: wrong_rows(finding) }
     });
     let inconclusive = outcome.inconclusive_reason().map(|reason| InconclusiveSummary {
         gave_up: has_given_up_early(report),

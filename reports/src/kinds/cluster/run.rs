@@ -13,6 +13,7 @@ use stormglass_harness::case_file::BUILD;
 use stormglass_harness::command::options::{Options, OutputOptions};
 use stormglass_harness::job::{OnProgress, Result, Run, ShrinkSummary, keys_of};
 use stormglass_harness::report::obligation::{Obligations, Policy, Untested};
+use stormglass_inputs::records::rows_to_store;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -62,6 +63,8 @@ pub(super) struct ClusterRun {
     untested: Untested,
     /// The files that `run` or `replay` has begun to write.
     outputs: Option<(OutputArgs, Outputs)>,
+    /// The setup, if the command has snapshots.
+    snapshot_setup: Option<Setup>,
 }
 
 impl ClusterRun {
@@ -95,6 +98,7 @@ impl ClusterRun {
             obligations: Obligations::default(),
             untested: Untested::default(),
             outputs,
+            snapshot_setup: None,
         }
     }
 
@@ -124,12 +128,14 @@ impl ClusterRun {
         let common: OutputOptions = context.options.parsed()?;
         setup.record.control_events = common.timeline;
         setup.record.history = !common.json;
-        if common.snapshot.is_some() {
+        let has_snapshots = common.snapshot.is_some();
+        if has_snapshots {
             setup.record.rows = RowRecording::All;
         }
         let OutputOptions { html, rows, final_table, .. } = common;
         let args = OutputArgs { html, rows, final_table, ..context.options.parsed()? };
         let (outcome, outputs) = args.run(setup.clone())?;
+        let outcome = outcome.unless_rule_is_invalid()?;
         panics::print_location(&outcome);
         if context.options.is_given("logs") {
             for (at, task, text) in outcome.subprocesses.logs() {
@@ -139,6 +145,7 @@ impl ClusterRun {
         }
         Ok(ClusterRun {
             outputs: Some((args, outputs)),
+            snapshot_setup: has_snapshots.then(|| setup.clone()),
             ..Self::new(context, files, &setup, outcome)
         })
     }
@@ -287,6 +294,20 @@ impl Run for ClusterRun {
         let report = self.report("", Terminal::NONE);
         let json = OutcomeJson::new(&self.outcome, &report.names()).with_script(&self.scenario);
         keys_of(json!(json))
+    }
+
+    fn stable_rows_snapshot(&self) -> String {
+        match &self.snapshot_setup {
+            Some(setup) => snapshot::stable_rows(setup, &self.outcome),
+            None => self.rows_snapshot(),
+        }
+    }
+
+    fn generated_input(&self) -> Option<String> {
+        // A case has its own input.
+        let setup = self.snapshot_setup.as_ref().filter(|_| self.case.is_none())?;
+        let rows = rows_to_store(&setup.scenario, setup.plan.seed, &|name| self.files.load(name));
+        rows.ok().filter(|rows| !rows.is_empty())
     }
 
     fn rows_snapshot(&self) -> String {

@@ -20,6 +20,9 @@ struct Payment {
     time: i64,
 }
 
+/// The folder for the cases of the runs that are meant to fail.
+const CASES: &str = env!("CARGO_TARGET_TMPDIR");
+
 const SEEN: ValueState<bool> = ValueState::new("seen").ttl(Ttl::new(Span::hours(1)));
 
 /// Drops the payments that their producer has sent twice.
@@ -160,7 +163,7 @@ fn a_counter_in_a_closure_is_found_after_two_restarts_in_a_row() {
     let simulation = Simulation::new(flow.finish())
         .input(&[0_u32; 100])
         .faults(&[crash(Trigger::At(40)), crash(Trigger::Phase("replay", 40))]);
-    let run = simulation.run_without_case(0);
+    let run = simulation.cases_into(CASES).run(0);
     assert_eq!(run.outcome.restarts.len(), 2);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
     assert!(run.page.contains("in Rust  --rows FILE is `.run(SEED).records(SINK)`\n"));
@@ -219,7 +222,7 @@ fn a_field_that_only_a_timer_reads_is_found() {
         let paid = flow.spout::<Payment>("payments", 1).watermarks("time", strategy);
         paid.fields(&["id"]).bolt("delay", 1, delay).sink("publish", 1);
         let simulation = Simulation::new(flow.finish()).input(&payments);
-        simulation.faults(&[crash(30), crash(60)]).run_without_case(0).outcome.summary()
+        simulation.faults(&[crash(30), crash(60)]).cases_into(CASES).run(0).outcome.summary()
     };
     for uses_clock in [false, true] {
         assert_eq!(verdict(Delay { field: Some(Vec::new()), uses_clock }), "failed (repeatable)");
@@ -272,7 +275,7 @@ fn a_field_that_matters_long_after_the_restart_is_found() {
         target: Target::WorkerOf("first"),
         trigger: Trigger::At(30),
     };
-    let run = Simulation::new(flow.finish()).input(&ids).faults(&[crash]).run_without_case(0);
+    let run = Simulation::new(flow.finish()).input(&ids).faults(&[crash]).cases_into(CASES).run(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
 }
 
@@ -293,7 +296,7 @@ fn a_counter_in_a_closure_is_found_with_each_way_to_lose_it() {
         records.stateful_map("number", 1, number).sink("publish", 1);
         let simulation = Simulation::new(flow.finish()).input(&[0_u32; 100]).faults(faults);
         let simulation = settings.iter().fold(simulation, |all, setting| all.setting(setting));
-        simulation.run_without_case(0).outcome.summary()
+        simulation.cases_into(CASES).run(0).outcome.summary()
     };
     let plain = ["guarantee=at-least-once", "topology.sinks.publish=plain"];
     for (faults, settings) in [
@@ -353,7 +356,7 @@ fn a_best_effort_filter_passes_only_before_an_exact_one() {
             let exact = Distinct(ValueState::new("seen"));
             if has_exact { new.fields(&["value"]).bolt("exact", 1, exact) } else { new }
         });
-        simulation.setting(&format!("recovery={recovery}")).run_without_case(0).outcome
+        simulation.setting(&format!("recovery={recovery}")).cases_into(CASES).run(0).outcome
     };
     for recovery in ["checkpoints", "changelog"] {
         let passed = run(true, true, recovery);
@@ -376,7 +379,7 @@ fn two_filters_in_fields_do_not_cover_for_each_other() {
         let new = new.configure(|bolt| _ = bolt.best_effort());
         new.flat_map("again", 1, first_only).configure(|bolt| _ = bolt.best_effort())
     });
-    let run = simulation.run_without_case(0);
+    let run = simulation.cases_into(CASES).run(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
     let claim = "failed: work keeps state in a field, which a crash loses, like again:";
     assert!(run.page.starts_with(claim), "{}", run.page);
@@ -392,7 +395,7 @@ fn a_field_that_only_reorders_the_rows_of_a_record_is_found() {
     let simulation = crashed(|numbers| {
         numbers.flat_map("work", 1, both).configure(|bolt| _ = bolt.best_effort())
     });
-    assert_eq!(simulation.run_without_case(0).outcome.summary(), "failed (repeatable)");
+    assert_eq!(simulation.cases_into(CASES).run(0).outcome.summary(), "failed (repeatable)");
 }
 
 /// Drops all payments once its timer has fired, which it remembers in a field.
@@ -430,7 +433,8 @@ fn a_field_that_only_a_timer_sets_is_found_after_an_upgrade() {
     paid.fields(&["id"]).bolt("close", 1, Closing::default()).sink("publish", 1);
     let payments = Vec::from_iter((0..100).map(|number| Payment { id: 1, time: 80 * number }));
     let simulation = Simulation::new(flow.finish()).input(&payments).faults(&[]);
-    let run = simulation.setting("operation=[{ at = '50%', upgrade = {} }]").run_without_case(0);
+    let run =
+        simulation.setting("operation=[{ at = '50%', upgrade = {} }]").cases_into(CASES).run(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
 }
 
@@ -463,7 +467,7 @@ fn a_salt_in_a_field_may_change_the_order_in_which_windows_fire() {
 }
 
 fn assert_fields_pass(simulation: &Simulation) {
-    let run = simulation.run_without_case(0);
+    let run = simulation.clone().cases_into(CASES).run(0);
     assert_eq!(run.outcome.summary(), "passed", "{}", run.page);
     assert!(run.outcome.checked(CheckKind::StateInFields), "{}", run.page);
 }
@@ -529,7 +533,7 @@ fn a_field_that_only_a_record_out_of_turn_needs_is_found_after_an_upgrade() {
         let input = Vec::from_iter(padding.iter().copied().chain(0..100));
         let simulation = Simulation::new(flow.finish()).input(&input).faults(&[]);
         let upgraded = simulation.setting("operation=[{ at = '50%', upgrade = {} }]");
-        assert_eq!(upgraded.run_without_case(0).outcome.summary(), "failed (repeatable)");
+        assert_eq!(upgraded.cases_into(CASES).run(0).outcome.summary(), "failed (repeatable)");
     }
 }
 
@@ -540,7 +544,7 @@ fn a_field_that_chooses_between_two_sinks_is_found() {
     let marked = marked.configure(|bolt| _ = bolt.best_effort());
     marked.flat_map("new", 1, |(n, is_new)| is_new.then_some(n)).sink("accepted", 1);
     marked.flat_map("old", 1, |(n, is_new)| (!is_new).then_some(n)).sink("duplicates", 1);
-    let run = Simulation::new(flow.finish()).input(&[7_u32; 20]).run_without_case(0);
+    let run = Simulation::new(flow.finish()).input(&[7_u32; 20]).cases_into(CASES).run(0);
     assert!(run.page.starts_with("failed: mark keeps state in a field"), "{}", run.page);
 }
 
@@ -555,14 +559,14 @@ fn a_report_says_when_the_fields_of_a_best_effort_bolt_are_not_checked() {
     let simulation = crashed(|numbers| {
         numbers.process("work", 1, salted).configure(|bolt| _ = bolt.best_effort())
     });
-    let page = simulation.run_without_case(0).page;
+    let page = simulation.clone().cases_into(CASES).run(0).page;
     let words = Vec::from_iter(page.split_whitespace()).join(" ");
     assert!(words.contains("state in fields was not checked"), "{page}");
     assert!(words.contains("the rows change with the fields of work"), "{page}");
 
     let settings = ["topology.sinks.publish=plain", "guarantee=at-least-once", "recovery=acking"];
     let acking = settings.iter().fold(simulation, |all, setting| all.setting(setting));
-    let page = acking.run_without_case(0).page;
+    let page = acking.cases_into(CASES).run(0).page;
     assert!(page.contains("`work.best_effort()` has no effect"), "{page}");
 }
 
@@ -571,7 +575,7 @@ fn a_time_to_live_that_a_recovery_outlasts_is_suspected() {
     let warns_with = |ttl, faults: &[Fault], setting: &str| {
         let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
         let simulation = crashed(|numbers| numbers.bolt("work", 1, seen)).faults(faults);
-        let run = simulation.setting(setting).run_without_case(0);
+        let run = simulation.setting(setting).cases_into(CASES).run(0);
         let mut warnings = run.outcome.warnings.iter().chain(run.outcome.findings.warnings());
         warnings.any(|warning| warning.name() == "recovery-outlasts-ttl")
     };
@@ -602,7 +606,7 @@ fn a_time_to_live_that_a_recovery_outlasts_is_suspected() {
 fn shared_memory_is_not_blamed_on_the_sink() {
     let seen = std::sync::Arc::new(std::sync::Mutex::new(BTreeSet::new()));
     let first_only = move |number: u32| seen.lock().unwrap().insert(number).then_some(number);
-    let run = crashed(|numbers| numbers.flat_map("work", 1, first_only)).run_without_case(0);
+    let run = crashed(|numbers| numbers.flat_map("work", 1, first_only)).cases_into(CASES).run(0);
     assert!(run.page.contains("`Arc`"), "{}", run.page);
 }
 

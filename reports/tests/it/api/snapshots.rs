@@ -130,7 +130,7 @@ fn the_command_line_compares_and_accepts() {
     run("--accept --set 'thresholds=[\"latency.max < 1us\"]'", 1, "threshold");
     run("", 1, "kept/rows.txt does not exist yet");
     let history = run("--accept --history", 0, "fault 1 ");
-    assert_eq!(format!("# version 1\n{history}"), folder.read("kept/history.txt"));
+    assert_eq!(format!("# version 2\n{history}"), folder.read("kept/history.txt"));
     folder.write("kept/history.txt", &history.replace('\n', "\r\n"));
     run("", 0, "passed");
     assert!(!run("--set fault=[]", 1, "\n-fault 1 ").contains("rows.txt"));
@@ -162,6 +162,8 @@ fn assert_current_template(template: &str, job: &str) {
         stored::check("snapshots", Path::new(&path), &folder.read(&format!("kept/{name}")))
             .unwrap();
     }
+    let input = |snapshots| std::fs::read(folder.path(&format!("{snapshots}/generated.txt"))).ok();
+    assert!(input("kept") == input("job/tests/snapshots"));
 }
 
 #[test]

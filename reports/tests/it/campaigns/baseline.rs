@@ -73,7 +73,7 @@ fn a_merge_does_not_depend_on_the_order_of_its_folders() {
 #[test]
 fn an_inconclusive_campaign_resolves_nothing() {
     let folder = payments("baseline-inconclusive");
-    let known = "# version 2\npay.toml: no-loss at publish # issue 7\n";
+    let known = "# version 3\npay.toml: no-loss at publish # issue 7\n";
     folder.write("known.txt", known);
     let campaign = "stormglass campaign pay.toml --seeds 2 --baseline known.txt --update-baseline";
     let output = folder.shell(&format!("{campaign} --fault 'crash worker on published nth 99999'"));

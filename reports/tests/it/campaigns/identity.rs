@@ -11,6 +11,7 @@ const RIGHT: &str = "CREATE TABLE scans (id INT)
     CREATE TABLE totals (id INT) WITH ('connector' = 'print');
     INSERT INTO totals SELECT id FROM scans;";
 const FAILURE: &str = "expected-rows at totals";
+const ROWS: &str = " | rows: changed 6edff8d4";
 
 /// Returns a repository in which each of the `wrong` scripts fails, and a function that gives the
 /// line of a campaign.
@@ -70,7 +71,9 @@ fn a_known_failure_excuses_only_its_job() {
     let both = campaign("billing/job.sql shipping/job.sql --baseline known.txt");
     for _ in 0..2 {
         assert_ends(&folder, &format!("{both} --update-baseline"), 0, "");
-        assert!(folder.read("known.txt").ends_with(&format!(".\nbilling/job.sql: {FAILURE}\n")));
+        assert!(
+            folder.read("known.txt").ends_with(&format!(".\nbilling/job.sql: {FAILURE}{ROWS}\n"))
+        );
     }
     let below = campaign("job.sql --baseline ../known.txt --junit ../a.xml");
     assert_ends(&folder, &format!("cd billing; {below}"), 0, "ongoing");
@@ -89,14 +92,15 @@ fn a_name_in_version_1_counts_unless_two_jobs_have_it() {
     assert_ends(&folder, &billing, 0, "ongoing");
     assert_eq!(folder.read("known.txt"), old);
     assert_ends(&folder, &format!("{billing} --update-baseline"), 0, "");
-    let new = format!("# version 2\nbilling/job.sql: {FAILURE} # since May\n**/other: no-loss\n");
+    let new =
+        format!("# version 3\nbilling/job.sql: {FAILURE}{ROWS} # since May\n**/other: no-loss\n");
     assert_eq!(folder.read("known.txt"), new);
 
     folder.shell("cp billing/job.sql shipping");
     assert_ends(&folder, &billing, 0, "ongoing");
     folder.write("known.txt", &old);
     assert_ends(&folder, &billing, 1, "`job` is also the name of shipping/job.sql");
-    folder.write("known.txt", "# version 3\nanything else\n");
+    folder.write("known.txt", "# version 4\nanything else\n");
     assert_ends(&folder, &billing, 64, "written by a newer Stormglass");
 }
 

@@ -17,11 +17,12 @@ use crate::subprocesses::{self, COUNT, CRASH, RELIABLE, assert_says};
 /// Runs a job with a bug, and asserts that it violates this invariant.
 type JobBug = fn(Invariant);
 
-const JOB_BUGS: [(Invariant, JobBug); 7] = [
+const JOB_BUGS: [(Invariant, JobBug); 8] = [
     (Invariant::Repeatable, |invariant| assert_bolt_violates(invariant, || countdown(u32::MAX))),
     (Invariant::NoPanic, |invariant| assert_bolt_violates(invariant, || countdown(10))),
     (Invariant::ViewEqualsTables, copy_of_other_rows),
     (Invariant::ExpectedRows, wrong_filter),
+    (Invariant::Always, missing_filter),
     (Invariant::SameRows, state_in_a_subprocess),
     (Invariant::Hazard, file_sink_without_checkpoints),
     (Invariant::Threshold, rare_checkpoints),
@@ -102,6 +103,12 @@ fn wrong_filter(invariant: Invariant) {
     let folder = super::query("bug-filter", sql, "1\n2\n");
     folder.write("rows.jsonl", "{\"k\":1}\n{\"k\":2}\n");
     let output = folder.shell("stormglass run q.toml --set expected-rows.publish=rows.jsonl");
+    assert_says(&output, 1, &format!("(invariant `{invariant}`)"));
+}
+
+fn missing_filter(invariant: Invariant) {
+    let folder = super::query("bug-rule", "CREATE TABLE t (k INT); SELECT k FROM t", "1\n-2\n");
+    let output = folder.shell("stormglass run q.toml --always 'SELECT k > 0 FROM publish'");
     assert_says(&output, 1, &format!("(invariant `{invariant}`)"));
 }
 

@@ -173,6 +173,37 @@ fn reference_runs_are_cached_until_a_file_that_the_jar_reads_changes() {
     assert_eq!(reports[0], reports[1]);
 }
 
+#[test]
+#[ignore = "slow: minutes"]
+fn a_failure_against_a_cached_reference_repeats_the_reference() {
+    let Some(project) = Project::new("kafka-stale-cache", 6) else { return };
+    // The cache does not know which files a folder had.
+    let main = r#"import org.apache.kafka.clients.producer.*;
+        public class Main { public static void main(String[] words) {
+            var settings = new java.util.Properties();
+            var text = new org.apache.kafka.common.serialization.StringSerializer();
+            settings.put("bootstrap.servers", "kafka:9092");
+            try (var producer = new KafkaProducer<>(settings, text, text)) {
+                for (String name : new java.io.File(words[0]).list()) {
+                    producer.send(new ProducerRecord<>("out", name));
+                }
+            } } }"#;
+    project.folder.write("Main.java", main);
+    let clients = format!("{}/4.4.0", project.clients);
+    let built = project.folder.shell(&format!(
+        "PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH; mkdir names
+         javac -proc:none -d c -cp 'c:{clients}/*' Main.java && jar cf app.jar -C c ."
+    ));
+    assert_eq!(built.code, Some(0), "{}", built.err);
+    for name in ["first", "second"] {
+        let output = project.folder.shell(&format!(
+            "export XDG_CACHE_HOME=$PWD/cache; touch names/{name}
+             stormglass run app.jar --class Main --class-path '{clients}' --fault none -- $PWD/names"
+        ));
+        assert_says(&output, 0, "passed");
+    }
+}
+
 /// The copier then writes its rows again.
 const CRASH_ON_PRODUCE: [&str; 2] = [
     "crash any on produce down 1s",

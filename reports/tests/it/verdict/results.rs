@@ -500,7 +500,12 @@ fn the_rows_of_a_lost_attempt_are_checked_alike_in_both_checkpoint_modes() {
     ] {
         let folder = crashing_job("lost_attempt", &sink, query);
         for mode in ["exactly-once", "at-least-once"] {
-            expect(&folder, &format!("job.toml --set checkpoint.mode={mode}"), code, text);
+            let run = format!("job.toml --set checkpoint.mode={mode}");
+            if code == 0 {
+                // A replay comes after the query's deadline.
+                expect(&folder, &run, 1, "hazard: timing");
+            }
+            expect(&folder, &format!("{run} --allow timing"), code, text);
         }
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::difference::RowDifference;
 use stormglass_runner::fault::FaultKind;
+use stormglass_verdict::finding::Invariant;
 
 use self::calls::CallBug;
 use crate::job::Guarantee;
@@ -94,6 +95,21 @@ pub enum Cause {
     FailedTuples {
         records: u64,
     },
+    /// A rule of `--always` is false after a commit to `sink`, which has added the `unexpected`
+    /// rows and removed the `missing` ones. `values` is its false row.
+    RuleViolated {
+        rule: String,
+        sink: String,
+        values: Option<String>,
+        /// Whether it is still false at the end.
+        lasts: bool,
+        commit: RowDifference<String>,
+    },
+    /// A sink differs from the result of its query in `--expect`.
+    UnexpectedRows {
+        sink: String,
+        difference: RowDifference<String>,
+    },
     /// A bug in the calls to a database, an HTTP service or a file.
     Call(CallBug),
     /// A bug in a component of a topology.
@@ -127,6 +143,8 @@ impl Cause {
             Cause::StuckInstance { .. } => "stuck-instance",
             Cause::StaleChangelog => "stale-changelog",
             Cause::FailedTuples { .. } => "failed-tuples",
+            Cause::RuleViolated { .. } => Invariant::Always.name(),
+            Cause::UnexpectedRows { .. } => Invariant::ExpectedRows.name(),
             Cause::Call(bug) => bug.kind.name(),
             Cause::Storm(bug) => bug.kind.name(),
             Cause::Unknown => "unknown-cause",

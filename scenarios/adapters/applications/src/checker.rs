@@ -37,6 +37,7 @@ use crate::storm::bug::TopologyBug;
 use crate::storm::trace::{Trace, state_sink};
 
 mod finding;
+mod rules;
 mod saved;
 #[cfg(test)]
 mod tests;

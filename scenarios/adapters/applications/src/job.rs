@@ -83,6 +83,12 @@ pub struct ApplicationJob {
     /// The entries of `--allow`, each `RULE[:SINK][=COUNT|SHARE]`. See [`check_allowance`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed: Vec<String>,
+    /// The queries of `--always`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub always: Vec<String>,
+    /// The query of `--expect` for each sink that has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expected: BTreeMap<String, String>,
     /// The sinks whose shape the user has stated.
     pub shapes: BTreeMap<String, Shape>,
     /// Sinks, and parts of rows, that are not compared.
@@ -157,6 +163,11 @@ pub fn check_allowance(entry: &str) -> Result<(), String> {
 }
 
 impl ApplicationJob {
+    /// Whether the user has stated rules of their own.
+    pub fn has_rules(&self) -> bool {
+        !self.always.is_empty() || !self.expected.is_empty()
+    }
+
     /// Checks the numbers and allowances of a job, which a user may have edited in a case.
     pub(crate) fn check(&self) -> Result<(), String> {
         const MAX_QUIET: Span = Span::hours(24);

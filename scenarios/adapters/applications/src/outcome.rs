@@ -152,6 +152,9 @@ pub struct ApplicationOutcome {
     /// The rows of each topic that the application writes for others, of each table, stub and file
     /// that it changes, and of [`EFFECTS`].
     pub sinks: BTreeMap<String, Vec<Row>>,
+    /// If the job has rules: the rows that each table gains and loses, from its first ones on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub table_changes: BTreeMap<String, Vec<(Row, i64)>>,
     /// The system of each sink that is no topic.
     pub systems: BTreeMap<String, System>,
     /// The names of the systems that it has called since the input began.

@@ -261,6 +261,7 @@ impl<'a> Run<'a> {
                 digest: String::new(),
                 history: Vec::new(),
                 sinks: BTreeMap::new(),
+                table_changes: BTreeMap::new(),
                 systems: BTreeMap::new(),
                 called: BTreeSet::new(),
                 is_database_embedded: false,
@@ -295,10 +296,14 @@ impl<'a> Run<'a> {
         }
         self.scan_files(None);
         self.read_systems();
+        for system in Vec::from_iter(self.services.keys().copied()) {
+            self.record_table_changes(system);
+        }
         let secrets = self.job.secrets.clone();
         let mut outcome = self.outcome();
         if secrets != Secrets::default() {
             conceal(&secrets, &mut outcome.sinks);
+            conceal(&secrets, &mut outcome.table_changes);
             conceal(&secrets, &mut outcome.history);
         }
         outcome

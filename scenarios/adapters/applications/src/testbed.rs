@@ -318,12 +318,13 @@ impl Testbed {
     }
 
     /// # Errors
-    /// If the instances cannot be set up.
+    /// If the instances cannot be set up, or a rule of the user cannot be evaluated.
     pub fn run(&self, plan: &ApplicationPlan, on_line: OnLine<'_>) -> Result<CheckedRun, String> {
         let expectation = |so_far: &ApplicationOutcome| self.reference.standing(so_far);
         plan.check(&self.job, &self.reference.run.plan)?;
         let outcome = self.launcher.run(&self.job, plan, &expectation, on_line)?;
         let mut checks = self.reference.checks(&outcome);
+        self.reference.check_rules(&self.job, &self.launcher.input, &outcome, &mut checks)?;
         if !self.job.is_repeatable() {
             for drift in self.drifts(&checks.findings)? {
                 checks.findings.evidence.add(drift);

@@ -18,6 +18,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::effective_text;
 use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions};
+use stormglass_runner::rule::SqlRule;
 use stormglass_runner::stored::migrate_scenario;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
@@ -203,7 +204,7 @@ fn job_of(tree: &TreeNode) -> Option<usize> {
     (number > 0 && !runs_on_flink(tree)).then_some(number.into())
 }
 
-/// Removes the samples and the expected rows of the jobs that are not selected.
+/// Removes the samples, the expected rows and the rules of the jobs that are not selected.
 fn keep_keys_of_job(written: &mut TreeNode, script: &ScenarioScript) {
     let inserts = &script.script().job.inserts;
     for section in ["topics", "expected-rows"] {
@@ -216,6 +217,19 @@ fn keep_keys_of_job(written: &mut TreeNode, script: &ScenarioScript) {
         {
             entries.retain(belongs_to_job);
         }
+    }
+    // A rule about a table that the script lacks stays, so that its error is reported.
+    let is_of_other_job = |rule: &TreeNode| {
+        let rule = SqlRule::new(rule.as_text().unwrap_or_default());
+        let mut words = rule.query.split_whitespace();
+        let table = words.find(|word| word.eq_ignore_ascii_case("FROM")).and(words.next());
+        inserts.iter().all(|insert| !rule.mentions(&insert.sink))
+            && table.is_some_and(|table| script.text().contains(table.trim_matches(['`', ')'])))
+    };
+    if written.get("always").is_some()
+        && let SettingsTree::List(rules) = &mut written.child("always").tree
+    {
+        rules.retain(|rule| !is_of_other_job(rule));
     }
 }
 
@@ -984,9 +998,10 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
                 merge(element, &entry.value, &format!("{path}{}.", entry.key))?;
             }
         }
-        // `--allow` and `--fact` add to the lists of a scenario.
+        // `--allow`, `--always` and `--fact` add to the lists of a scenario.
         (SettingsTree::List(list), SettingsTree::List(more))
-            if ["allow-hazards.", "topology.facts."].contains(&path) && !more.is_empty() =>
+            if ["allow-hazards.", "always.", "topology.facts."].contains(&path)
+                && !more.is_empty() =>
         {
             list.extend(more.iter().cloned())
         }

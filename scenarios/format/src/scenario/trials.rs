@@ -29,7 +29,8 @@ impl Scenario {
             _ => false,
         };
         let is_single = |generator: &Generator| {
-            matches!(generator, Generator::Swarm { .. } | Generator::Systems { .. })
+            use Generator::{CommitSteps, Swarm, Systems};
+            matches!(generator, Swarm { .. } | Systems { .. } | CommitSteps {})
         };
         let coordinators = self.cluster.coordinators;
         let obstacles = [
@@ -42,7 +43,7 @@ impl Scenario {
             ),
             (
                 !self.chaos.iter().all(|spec| is_single(&spec.generator)),
-                "it has other `chaos` than `swarm` and `systems`",
+                "it has other `chaos` than `swarm`, `systems` and `commit-steps`",
             ),
             (
                 self.draws_settings() || coordinators.min < coordinators.max,

@@ -44,7 +44,7 @@ impl Scenario {
     /// Returns the inputs that are not simulated, one per name, whether they are allowed or not.
     pub fn unsimulated(&self) -> Vec<UnsimulatedInput> {
         let has_files = self.script_topics().iter().any(|(_, topic)| topic.source.file().is_some());
-        let has_rows = has_files || !self.expected_rows.is_empty();
+        let has_rows = has_files || self.expected_files().next().is_some();
         self.unsimulated_with(if has_rows { RowOrigin::Given } else { RowOrigin::Generated })
     }
 

@@ -8,7 +8,8 @@
 //! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
 //! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
 //! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
-//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed`, `systems` and `permanent`.
+//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed`, `commit_steps`, `systems` and
+//! `permanent`.
 
 use stormglass_api::topology::Topology;
 use stormglass_format::budget;
@@ -20,6 +21,7 @@ use super::fault::{draw_fault, move_times};
 use super::keyed_rng::KeyedRng;
 
 mod aimed;
+mod commit_steps;
 mod correlated;
 mod fault_window;
 mod handover;
@@ -87,6 +89,7 @@ pub(super) fn add(
             permanent::faults(&without_pauses, plan, rng, count, *fail_stop, length)
         }
         Generator::Aimed {} => aimed::faults(fault_window, rng, rng.seed),
+        Generator::CommitSteps {} => Vec::from_iter(commit_steps::fault(fault_window, rng)),
         Generator::Systems { spare_workers } => {
             let mut generator = SystemFaults {
                 scenario,

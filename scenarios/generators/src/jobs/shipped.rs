@@ -51,7 +51,10 @@ const VISITS: &[&str] = &[
     "topology.settings.idle = '<<200ms|1s>>'",
     "topology.settings.visitors = <<3|20>>",
 ];
-const POISON: &[&str] = &["<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>"];
+const POISON: &[&str] = &[
+    "<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>",
+    "always = ['SELECT COUNT(*) >= 0 FROM `dead-letters`']",
+];
 const SCALED: &[&str] = &[
     "scale = 2",
     "audit = 'all'",

@@ -2,7 +2,7 @@
 
 use stormglass_api::component::{Record, Spout};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{InputSettings, ScenarioScript};
+use stormglass_format::scenario::{InputSettings, Scenario, ScenarioScript};
 use stormglass_generated_rows::generate_topic;
 use stormglass_generated_rows::user_data::UserData;
 use stormglass_sim::time::Instant;
@@ -10,6 +10,7 @@ use stormglass_sql_plan::{SCRIPT_EPOCH, TableCodec, TableConnector, TableDescrip
 
 use super::irregularities::Arrivals;
 use super::sample::{Sample, has_plain_rows};
+use super::stored;
 use crate::file::Loader;
 
 /// A table of a script, for which a topic is filled.
@@ -17,13 +18,36 @@ use crate::file::Loader;
 pub(crate) struct TopicTable<'a> {
     pub(super) script: &'a ScenarioScript,
     pub(super) table: &'a TableDescription,
-    pub(super) facts: &'a [String],
+    facts: &'a [String],
+    stored_rows: Option<&'a str>,
 }
 
 impl<'a> TopicTable<'a> {
+    /// Returns the table that reads the topic whose settings are under `key`.
+    pub(super) fn at(scenario: &'a Scenario, key: &str) -> Option<Self> {
+        let script = scenario.origin.script()?;
+        let (facts, stored_rows) = (&scenario.topology.facts, scenario.stored_rows.as_deref());
+        Some(TopicTable { script, table: script.table_at(key)?, facts, stored_rows })
+    }
+
+    /// Returns the stored rows of the table, or else generates them.
+    pub(super) fn rows(
+        self,
+        input: &InputSettings,
+        count: usize,
+        seed: u64,
+        loader: &Loader<'_>,
+    ) -> Result<Vec<Record>, Diagnostic> {
+        let stored = self.stored_rows.map(|file| stored::read(self, file, loader)).transpose()?;
+        match stored {
+            Some(records) if !records.is_empty() => Ok(records),
+            _ => self.generate(input, count, seed),
+        }
+    }
+
     /// Generates the records. They are spread over the arrivals of `count` records, so that event
     /// time advances in step in all tables.
-    pub(super) fn generate(
+    fn generate(
         self,
         input: &InputSettings,
         count: usize,

@@ -68,7 +68,7 @@ fn an_error_in_the_file_has_its_place() {
 fn bare_values_are_compared_as_json_or_else_as_text() {
     let rows = read_values("{\"b\": 2.0, \"a\": 1}\n(storm,3)\n(glass, 1)\n");
     let (sink, file) = Default::default();
-    let expected = ExpectedRows { sink, file, rows, has_bare_values: true };
+    let expected = ExpectedRows { sink, file, rows, has_bare_values: true, computed_fields: None };
     let fields: Arc<[RowField]> = RowField::of_records().into();
     let table = [r#"{"a":1,"b":2}"#, "(storm,3)", "(glass,1)"].map(|value| {
         let values = [Value::from("key"), Value::from(value)].into();

@@ -26,6 +26,19 @@ pub struct StaticTable {
     pub rows: Vec<Vec<Value>>,
 }
 
+impl StaticTable {
+    /// Returns the type of each column that is declared or has a value, so that a table with only
+    /// some of the rows can have the same.
+    pub fn known_types(&self) -> Vec<Option<String>> {
+        let known = |column: usize| match self.types.get(column) {
+            Some(Some(declared)) => Some(declared.clone()),
+            _ if self.rows.iter().all(|row| row[column] == Value::Null) => None,
+            _ => Some(column_type(self, column).to_string()),
+        };
+        (0..self.columns.len()).map(known).collect()
+    }
+}
+
 /// Returns the declared type of a column, or infers it from the values.
 fn column_type(StaticTable { types, rows, .. }: &StaticTable, column: usize) -> SqlType {
     if let Some(declared) = types.get(column).and_then(|name| SqlType::parse(name.as_deref()?)) {

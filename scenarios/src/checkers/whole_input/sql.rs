@@ -278,6 +278,7 @@ impl<'a> SqlCheck<'a> {
             own_losses: self.own_losses(oracle, &batch_result.losses),
             losses: Some(batch_result.losses.clone()),
             open_cells,
+            openings: batch_result.openings(),
             gap,
             deviations,
             open_table,

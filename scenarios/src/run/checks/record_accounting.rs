@@ -219,7 +219,10 @@ impl Collector<'_> {
         let has_expected_rows = |sink: &&Component| {
             let check = CheckFacts::new(CheckKind::ExpectedRows, Ok(())).with_subject(&sink.name);
             let mut violated = self.outcome.violations().iter().map(Violation::invariant);
+            // A query over the input can share the loss, and need not have all columns.
+            let mut files = self.setup.expected.iter().filter(|rows| !rows.are_computed());
             self.outcome.checks.contains(&check)
+                && files.any(|rows| rows.sink == sink.name)
                 && violated.all(|invariant| invariant != Invariant::ExpectedRows)
         };
         let unverified = sinks.iter().filter(|sink| !has_expected_rows(sink));

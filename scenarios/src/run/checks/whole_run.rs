@@ -7,7 +7,7 @@ use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 
 use crate::outcome::RunOutcome;
-use crate::run::inspect::repetition;
+use crate::run::inspect::{memory, repetition};
 use crate::run::other_jobs::topic_sealer::RehearsalMismatch;
 use crate::run::reference_runs::{fault_model, suspicions};
 use crate::run::{PanicPayload, Run, Setup, conclusion};
@@ -56,6 +56,10 @@ impl Run {
         if let Some(origin) = &self.origin {
             fault_model::repeat_without_outside_faults(origin, &mut outcome);
             repetition::check(origin, &mut outcome);
+            // The further runs are for a job that has passed so far.
+            outcome.decide();
+            self.compare_with_fault_free(origin, &mut outcome);
+            memory::check(origin, &mut outcome);
             suspicions::settle(origin, &mut outcome);
         }
         // The other jobs in the world, and the further runs, have added findings and evidence.

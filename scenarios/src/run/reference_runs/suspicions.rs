@@ -3,22 +3,17 @@
 //! A suspicion that they confirm is a hazard, and one that they refute stays a warning. If they do
 //! neither, the run is inconclusive.
 
-use std::collections::BTreeMap;
-
 use stormglass_api::topology::Component;
 use stormglass_cluster::probes::Probe;
-use stormglass_format::allowance::WarningClass;
-use stormglass_format::plan::{Fork, PlannedAction, PlannedFault, Trigger};
+use stormglass_format::allowance::{Allowance, OutcomeRule, WarningClass};
+use stormglass_format::plan::{PlannedAction, PlannedFault, Trigger};
 use stormglass_format::scenario::{
-    EventKind, Guarantee, Operation, PlannedEventTrigger, Target, TriggerEvent,
+    EventKind, Guarantee, PlannedEventTrigger, Target, TriggerEvent,
 };
-use stormglass_inputs::rows::PublishedRow;
-use stormglass_sim::time::Instant;
-use stormglass_verdict::checks::Warning;
-use stormglass_verdict::finding::Finding;
+use stormglass_verdict::checks::{CheckKind, Warning};
+use stormglass_verdict::finding::{Finding, Invariant};
 
 use crate::outcome::RunOutcome;
-use crate::outcome::rows::{RowRecording, SinkRows};
 use crate::run::checks::warnings;
 use crate::run::setup::{RecordOptions, Setup};
 
@@ -31,7 +26,7 @@ enum Answer {
 
 /// Makes the further runs for each suspicion of an otherwise passing run.
 pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
-    if origin.record.skips_repetitions || !outcome.findings.is_empty() {
+    if !origin.searches_for(Invariant::Hazard) || !outcome.findings.is_empty() {
         return;
     }
     let scenario = &origin.scenario;
@@ -49,9 +44,13 @@ pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
                     .max()
                     .unwrap_or(Answer::Refuted)
             }
-            // The whole runs of the campaign settle it.
-            Warning::RecoveryOutlastsTtl { .. } if outcome.is_short_trial => continue,
-            Warning::RecoveryOutlastsTtl { .. } => faults_change_rows(origin),
+            // The whole runs of the campaign settle it. A shipped job has no user's rows.
+            Warning::RecoveryOutlastsTtl { .. }
+                if outcome.is_short_trial || origin.fault_free.is_none() =>
+            {
+                continue;
+            }
+            Warning::RecoveryOutlastsTtl { .. } => were_rows_compared(origin, outcome),
             _ => unreachable!("no run settles `{}`", warning.name()),
         };
         match answer {
@@ -69,12 +68,6 @@ pub(crate) fn settle(origin: &Setup, outcome: &mut RunOutcome) {
     }
 }
 
-/// Runs a setup without its recordings, and without further runs of its own.
-fn run_alone(setup: Setup, rows: RowRecording) -> RunOutcome {
-    let record = RecordOptions { rows, skips_repetitions: true, ..RecordOptions::default() };
-    Setup { record, fail_fast: false, ..setup }.run()
-}
-
 /// Whether the job's own delays lose outputs, if a sink crashes between a checkpoint and its
 /// commit. A long enough fault outlasts any timeout, so the run's other faults are left out.
 fn crash_expires_outputs(origin: &Setup, sink: &Component) -> Answer {
@@ -89,7 +82,8 @@ fn crash_expires_outputs(origin: &Setup, sink: &Component) -> Answer {
         target: Target::WorkerOf(sink.name.to_string()),
         resolved: None,
     });
-    let outcome = run_alone(setup, RowRecording::None);
+    let record = RecordOptions { skips_repetitions: true, ..RecordOptions::default() };
+    let outcome = Setup { record, leading: None, ..setup }.run();
     if outcome.violations().iter().any(|found| is_expiry(&found.finding)) {
         Answer::Confirmed
     } else if outcome.findings.is_empty() {
@@ -106,28 +100,16 @@ fn is_expiry(finding: &Finding) -> bool {
     }
 }
 
-/// Whether an exactly-once job ends with other rows than those on which two fault-free runs agree.
-fn faults_change_rows(origin: &Setup) -> Answer {
-    if origin.scenario.guarantee != Guarantee::ExactlyOnce {
-        return Answer::Refuted;
+/// Whether the comparison with runs without faults has covered all sinks. A difference is its
+/// finding, and a job that may repeat effects promises no rows.
+fn were_rows_compared(origin: &Setup, outcome: &RunOutcome) -> Answer {
+    let is_compared =
+        outcome.checked(CheckKind::StableRows) && outcome.skipped(CheckKind::StableRows).is_none();
+    let is_exact = origin.scenario.guarantee == Guarantee::ExactlyOnce;
+    let accepts_timing = Allowance::find(&origin.scenario.allow_hazards, OutcomeRule::Timing, None);
+    if is_compared || !is_exact || accepts_timing.is_some() {
+        Answer::Refuted
+    } else {
+        Answer::Open
     }
-    // A fault can move the point of a stop, and a run without faults has an upgrade's downtime too.
-    let mut operations = origin.plan.operations.iter().map(|planned| &planned.operation);
-    if origin.upgrade.is_some()
-        || operations.any(|operation| matches!(operation, Operation::StopWithSavepoint { .. }))
-    {
-        return Answer::Open;
-    }
-    let fault_free = origin.clone().without_faults();
-    let expected = tables(fault_free.clone());
-    if tables(origin.clone()) == expected {
-        return Answer::Refuted;
-    }
-    let mut with_other_delays = fault_free;
-    with_other_delays.plan.forks = vec![Fork { at: Instant::ZERO, n: 1 }];
-    if tables(with_other_delays) == expected { Answer::Confirmed } else { Answer::Open }
-}
-
-fn tables(setup: Setup) -> Vec<BTreeMap<PublishedRow, i64>> {
-    run_alone(setup, RowRecording::All).rows.iter().map(SinkRows::counts).collect()
 }

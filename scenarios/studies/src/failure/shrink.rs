@@ -15,6 +15,9 @@
 //! passes repeat until none makes progress. Then they repeat with one more, which removes records
 //! from anywhere in the input.
 //!
+//! A step must add no finding that the original run lacks, such as a record that is late only
+//! because others are gone. The case then passes once its bug is fixed.
+//!
 //! If the case has a planted bug and passes without it, each candidate must also pass without it.
 //! This rejects failures with another cause, such as a cluster that is too small for its faults.
 //!
@@ -27,6 +30,7 @@
 //! In reading order: `lists` (removing elements), `job` (removing parts of a job), `numbers`
 //! (lowering counts), `rounding` (simplifying triggers and times), `text` (editing keys).
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -37,6 +41,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
+use stormglass_runner::rule::is_query;
 pub use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::shrink::{Search, ShrinkProgress};
 use stormglass_runner::signature::Signature;
@@ -49,7 +54,7 @@ use crate::campaign::{Next, SharedLoader};
 use crate::failure::case::{Case, Lines};
 use crate::failure::signature::{FailureKey, signature};
 use crate::planted_bugs;
-use stormglass_scenarios::outcome::RunOutcome;
+use stormglass_scenarios::outcome::{Cause, RunOutcome};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use stormglass_verdict::layout::ClusterLayout;
@@ -134,8 +139,12 @@ pub fn shrink(
     let mut text = ScenarioKeys::from_source(&drawn.origin).expect("a case has a text");
     // Expected rows apply only to the complete input and job. Those of the failing sink stay.
     text.remove("expected-rows");
-    if let Finding::RowsDiffer { sink, file, .. } = &outcome.violations()[0].finding {
+    let mut has_fixed_rows = false;
+    if let Finding::RowsDiffer { sink, file, .. } = &outcome.violations()[0].finding
+        && scenario.expected_rows.get(&sink.0) == Some(&file.0)
+    {
         *text.0.at("expected-rows").child(&sink.0) = file.0.clone().into();
+        has_fixed_rows = !is_query(&file.0);
     }
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
@@ -151,12 +160,19 @@ pub fn shrink(
         registry,
         loader,
         must_pass_without_bugs: false,
+        has_fixed_rows,
+        known_findings: None,
         max_size: None,
         required_finding: None,
     };
     runner.must_pass_without_bugs =
         !original.bugs.is_empty() && runner.passes_without_bugs(&original);
-    let size = PlanSize::from_setup(&runner.setup(&original)?);
+    let setup = runner.setup(&original)?;
+    let size = PlanSize::from_setup(&setup);
+    // A planted bug is removed as a whole, which the test above covers.
+    if !runner.must_pass_without_bugs {
+        runner.known_findings = Some(findings_of(&outcome, &setup.topology));
+    }
     runner.max_size = Some(size);
     // If the case was shrunk before, keep its original size and add up the runs.
     let (earlier_runs, before) =
@@ -206,6 +222,17 @@ fn reproduce(
     Ok((scenario, outcome))
 }
 
+/// Names everything that keeps a run from passing, or would once its leading failure is fixed.
+fn findings_of(outcome: &RunOutcome, topology: &Topology) -> BTreeSet<String> {
+    let failures = outcome.signatures(topology).into_iter().map(|(signature, _)| signature.id());
+    // A failure of the engine excuses these as its symptoms.
+    let refused = outcome.record_outcomes.harms().filter(|harm| harm.accepted.is_none());
+    let refused = refused.map(|harm| format!("{} at {}", harm.rule, harm.place));
+    let reasons = outcome.findings.inconclusive_reasons.iter();
+    let reasons = reasons.filter(|reason| reason.cause != Cause::Vacuous);
+    failures.chain(refused).chain(reasons.map(|reason| reason.why.name().into())).collect()
+}
+
 /// Input of a run that may reproduce the failure.
 #[derive(Clone, Debug, PartialEq)]
 struct Candidate {
@@ -244,6 +271,10 @@ struct CandidateRunner<'a> {
     registry: &'a Registry,
     loader: &'a SharedLoader<'a>,
     must_pass_without_bugs: bool,
+    /// Whether the failure is a difference from rows that are right only for the whole input.
+    has_fixed_rows: bool,
+    /// The [`findings_of`] the original run. A candidate with another would fail after the fix.
+    known_findings: Option<BTreeSet<String>>,
     /// Size of the best candidate when the current pass began. A larger one is not run.
     max_size: Option<PlanSize>,
     /// The exact finding that a candidate must have in the current pass.
@@ -283,6 +314,14 @@ impl CandidateRunner<'_> {
         violation.ok().flatten()
     }
 
+    fn has_new_finding(&self, setup: Setup) -> bool {
+        let Some(known) = &self.known_findings else { return false };
+        let topology = Arc::clone(&setup.topology);
+        let setup = setup.recording(|record| record.skips_repetitions = true);
+        let outcome = catch_unwind(AssertUnwindSafe(|| setup.run()));
+        !outcome.is_ok_and(|outcome| findings_of(&outcome, &topology).is_subset(known))
+    }
+
     fn run(&self, candidate: &Candidate) -> Option<RunOutcome> {
         self.setup(candidate).ok().map(Setup::run)
     }
@@ -305,10 +344,11 @@ impl Failure for CandidateRunner<'_> {
         if self.max_size.is_some_and(|max| !PlanSize::from_setup(&setup).fits(max)) {
             return false;
         }
-        let Some(violation) = self.first_violation(setup) else { return false };
+        let Some(violation) = self.first_violation(setup.clone()) else { return false };
         FailureKey::of(&violation) == self.reason
             && self.required_finding.as_ref().is_none_or(|required| *required == violation.finding)
             && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
+            && !self.has_new_finding(setup)
     }
 }
 
@@ -338,13 +378,15 @@ impl<'a> Shrinker<'a> {
         // miss a threshold for another reason. A smaller input also changes the expected rows.
         // Only an upper limit on failures also applies to any part of the job.
         let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
-        match self.search.failure.reason.invariant {
+        let CandidateRunner { has_fixed_rows, reason, .. } = &self.search.failure;
+        let (has_fixed_rows, invariant) = (*has_fixed_rows, reason.invariant);
+        match invariant {
             Invariant::Threshold => {
                 if limits_failures {
                     passes.push(job);
                 }
             }
-            Invariant::ExpectedRows => passes.push(("job", Shrinker::shrink_job_with_same_rows)),
+            _ if has_fixed_rows => passes.push(("job", Shrinker::shrink_job_with_same_rows)),
             // Each candidate starts subprocesses, which is slow, so the other passes are skipped.
             Invariant::SameRows => passes.extend([job, records]),
             _ => passes.extend_from_slice(&[
@@ -360,10 +402,7 @@ impl<'a> Shrinker<'a> {
         self.leave_trunk();
         self.guess_faults(outcome);
         self.repeat(&passes);
-        if !matches!(
-            self.search.failure.reason.invariant,
-            Invariant::Threshold | Invariant::ExpectedRows
-        ) {
+        if invariant != Invariant::Threshold && !has_fixed_rows {
             passes.insert(0, ("single records", Shrinker::remove_records));
             self.repeat(&passes);
         }

@@ -122,8 +122,9 @@ pub enum Invariant {
     NoPanic,
     /// in the end, the table of a sink has the rows that its scenario expects
     ExpectedRows,
-    /// a jar, an application or a job with subprocesses must end with the rows that it has without
-    /// faults
+    /// after each commit, the rows that readers can see meet the rules that the job states
+    Always,
+    /// a job must end with the rows on which its runs without faults agree
     SameRows,
     /// even on a correct engine, the job's design must not lose, alter or repeat data unless that
     /// is allowed

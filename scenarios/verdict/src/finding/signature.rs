@@ -30,10 +30,10 @@ impl Violation {
 
     /// Whether a violation that is listed after this one repeats it, or can be its consequence.
     pub fn explains(&self, later: &Violation, topology: &Topology) -> bool {
-        use Invariant::{ExpectedRows, Hazard, NoPanic, Progress, SameRows, Threshold};
+        use Invariant::{Always, ExpectedRows, Hazard, NoPanic, Progress, SameRows, Threshold};
         let may_cause = match self.invariant() {
             // These are found when the run has ended, and each is diagnosed by itself.
-            NoPanic | ExpectedRows | SameRows | Hazard | Threshold => false,
+            NoPanic | ExpectedRows | Always | SameRows | Hazard | Threshold => false,
             _ if later.invariant() == Progress => true,
             _ if self.job() != later.job() => !matches!(self.subject, Subject::Component(_)),
             _ => self.may_affect(&later.subject, self.job().map_or(topology, |job| &job.topology)),
@@ -63,6 +63,7 @@ fn place(subject: &Subject, finding: &Finding) -> String {
         | Finding::CheckPanicked { message, .. } => without_values(&message.0),
         Finding::HazardOccurred { hazard: name, .. }
         | Finding::OutcomeRefused { rule: name, .. }
+        | Finding::FaultsChangeRows { rule: name, .. }
         | Finding::UpgradeRefused { effect: name, .. }
         | Finding::UpgradeHarmed { effect: name, .. } => name.0.clone(),
         Finding::Harm { warning } => warning.allowance().unwrap_or(warning.name()).to_string(),

@@ -19,6 +19,21 @@ use crate::{FormatColumn, RowFormat, error};
 const OLD_ROW: &str = "row_before";
 
 impl TableCodec<'_> {
+    /// Returns the JSON object with the physical columns of a record, if that inserts one row.
+    pub fn plain_row(&self, record: &Record) -> Option<String> {
+        let mut rows = Vec::new();
+        self.0.decode_stored(record, &mut rows).ok()?;
+        let [(kind, row)] = &rows[..] else { return None };
+        let (mut columns, mut values) = (Vec::new(), Vec::new());
+        for (column, value) in self.0.description.columns.iter().zip(row) {
+            if column.origin == ColumnOrigin::Physical {
+                columns.push(FormatColumn::new(&column.name, column.ty));
+                values.push(value.clone());
+            }
+        }
+        JsonFormat::default().write_row(&columns, &values).ok().filter(|_| kind.adds())
+    }
+
     /// Encodes a JSON object, which has one field per column, as a record in the table's formats.
     ///
     /// # Errors

@@ -4,12 +4,26 @@ use std::path::Path;
 
 use stormglass_runner::stored;
 
+use crate::campaign::tally::Extent;
+
 pub(super) const HEADER: &str =
     "# Known failures, as JOB: SIGNATURE. Only other failures fail a campaign.";
 
-/// Returns a line without its comment.
-pub(super) fn entry(line: &str) -> &str {
+/// The text between a signature and its extent.
+pub(super) const EXTENT: &str = " | rows: ";
+
+fn without_comment(line: &str) -> &str {
     if line.starts_with('#') { "" } else { line.split(" # ").next().unwrap_or(line).trim() }
+}
+
+/// Returns the job and the signature in a line.
+pub(super) fn entry(line: &str) -> &str {
+    let line = without_comment(line);
+    line.rsplit_once(EXTENT).map_or(line, |(entry, _)| entry)
+}
+
+pub(super) fn extent(line: &str) -> Result<Option<Extent>, String> {
+    without_comment(line).rsplit_once(EXTENT).map(|(_, words)| words.parse()).transpose()
 }
 
 /// Whether a text is a baseline. One that is written by hand can lack the header, and YAML and JSON

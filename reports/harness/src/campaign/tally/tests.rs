@@ -9,6 +9,7 @@ fn row(seed: u64) -> RunRow {
     let failure = |component: &str| RunFailure {
         signature: Signature { invariant: "no-loss".into(), component: component.into() },
         sentence: format!("seed {seed}"),
+        rows: None,
     };
     let mut row = RunRow { seed, effective_faults: (seed + 2) % 4, ..RunRow::default() };
     row.failures.extend(seed.is_multiple_of(3).then(|| failure("b")));
@@ -46,7 +47,7 @@ fn shards_add_up_to_the_whole_in_any_order() {
 
 #[test]
 fn a_known_failure_does_not_hide_a_new_one_in_the_same_run() {
-    let known = ["no-loss at b", "no-loss at c"].map(String::from).into();
+    let known = ["no-loss at b", "no-loss at c"].map(|id| (id.into(), None)).into();
     let tally = Tally { known, ..tally(0..30) };
     assert_eq!((tally.failed, tally.newly_failed()), (10, 5));
 }

@@ -62,6 +62,7 @@ impl JobRun {
         registry: &Registry,
     ) -> Result<JobRun, Diagnostic> {
         let (outcome, scenario) = (setup.clone().run(), Arc::clone(&setup.scenario));
+        let outcome = outcome.unless_rule_is_invalid()?;
         let report = Report::of_run(&setup, &outcome, "");
         let names = report.names();
         let finding = |violation: &Violation| {
@@ -76,6 +77,8 @@ impl JobRun {
                     format!("{}:{}", warning.allowance()?, violation.subject)
                 }
                 Finding::RowsDiffer { sink, .. } => format!("{}:{}", invariant.name(), sink.0),
+                Finding::FaultsChangeRows { rule, sink, .. } => format!("{}:{}", rule.0, sink.0),
+                Finding::RuleViolated { rule, .. } => format!("{}:{}", invariant.name(), rule.0),
                 _ => invariant.name().into(),
             };
             let verdict = violation.verdict();

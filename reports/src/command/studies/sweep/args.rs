@@ -19,6 +19,7 @@ const COMPARISON: &str = "Comparison under the same faults";
 
 /// Arguments of `sweep`.
 #[derive(Clone, Debug, Args)]
+#[command(mut_arg("always", |always| always.hide_short_help(true)))]
 pub struct SweepArgs {
     /// A .sql script, a Flink .jar, a .toml scenario, a Flux .yaml file, or a name from `list`
     ///

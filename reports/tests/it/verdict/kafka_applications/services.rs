@@ -150,3 +150,23 @@ fn an_address_that_nothing_serves_is_named() {
     assert_says(&project.orders_with("run --http billing:8080", "file"), 64, "causes no request");
     assert_says(&project.orders("run --fault none", "file"), 0, "`file/orders.txt` never failed");
 }
+
+#[test]
+#[ignore = "slow: minutes"]
+fn rules_see_whole_tables_and_topics_after_each_commit() {
+    let Some(project) = project("services-rules", 6) else { return };
+    let counted = "--always 'SELECT `count` = (SELECT COUNT(*) FROM payments) FROM totals'";
+    let untouched = "--always 'SELECT COUNT(*) = 3 FROM offsets'";
+    let expected = "--expect 'payments=SELECT `key` AS name, `value` AS item FROM `in`'";
+    let run = project.orders(&format!("run {counted} {untouched} {expected}"), "inbox");
+    assert_says(&run, 0, "passed");
+
+    let both = "both: SELECT COUNT(*) = (SELECT COUNT(*) FROM `out`) FROM orders";
+    let dual = project.orders(&format!("run --fault none --always '{both}'"), "dual");
+    assert_says(&dual, 1, "`both` is false after a commit to orders, until a later one");
+    let fewer = "--expect 'out=SELECT `key` FROM `in` LIMIT 5'";
+    let wrong = project.orders(&format!("run --fault none {fewer}"), "dual");
+    assert_says(&wrong, 1, "compared with its query");
+    let typo = project.orders("run --always 'SELECT nme > 0 FROM orders'", "dual");
+    assert_says(&typo, 64, "nme");
+}

@@ -63,6 +63,8 @@ pub enum InconclusiveKind {
     Pending(Option<String>),
     /// A spout has emitted so much that its further tuples were dropped.
     Silenced,
+    /// The rule of `--always` with this name has never been true or false.
+    NeverEvaluated(String),
 }
 
 impl WrongSink {
@@ -82,6 +84,10 @@ impl ApplicationFinding {
     pub(crate) fn into_violation(self, at: Instant) -> Violation {
         let place = match (&self.cause, &self.sink) {
             (Cause::Storm(bug), _) => Some(Name(bug.component.clone())),
+            (
+                Cause::RuleViolated { rule: name, .. } | Cause::UnexpectedRows { sink: name, .. },
+                _,
+            ) => Some(Name(name.clone())),
             (_, sink) => sink.as_ref().map(|sink| Name(sink.name.clone())),
         };
         let what = ApplicationBug {
@@ -105,6 +111,8 @@ impl ApplicationFinding {
                 Cause::StaleChangelog | Cause::FailedTuples { .. } | Cause::RefusedRecords { .. },
                 _,
             ) => Invariant::Hazard,
+            (Cause::RuleViolated { .. }, _) => Invariant::Always,
+            (Cause::UnexpectedRows { .. }, _) => Invariant::ExpectedRows,
             (_, Some(_)) => Invariant::SameRows,
             (Cause::Storm(bug), _) if bug.kind == TopologyBugKind::BatchCountedTwice => {
                 Invariant::NoDuplicate

@@ -60,9 +60,6 @@ const KAFKA_FAULTS: [Listed; 14] = [
     (Command, ANY, EXPIRE_POLL, "fetch"),
     (Crash, BROKER, "", "fetch"),
 ];
-/// The first seed that rejects a write outside of a transaction. That is rare in production, and
-/// many applications accept the loss, so the default campaign only names it as untested.
-const FIRST_PLAIN_REJECTION: u64 = 20;
 
 /// Returns a duration from 1 ms to `most`.
 fn up_to(random: &mut RandomStream, most: Span) -> Span {
@@ -210,7 +207,7 @@ fn kafka_fault(
                 // The client measures this one, so it cannot be shortened in real time.
                 EXPIRE_POLL => is_kafka && baseline.points.contains("join") && job.is_repeatable(),
                 EXPIRE_TRANSACTION => is_kafka && has_transactions,
-                REJECT => is_kafka && (has_transactions || seed >= FIRST_PLAIN_REJECTION),
+                REJECT => is_kafka,
                 _ => job.brokers > 1 || !matches!(kind, Isolate | Cut),
             }
     };

@@ -8,7 +8,9 @@ use stormglass_instances::interface::InstanceCommand;
 use stormglass_runner::fault::FaultKind;
 use stormglass_services::embedded::EmbeddedDatabase;
 use stormglass_services::http::HttpStubs;
-use stormglass_services::service::{CallKind, Decision, Service, ServiceEvent, StoredRow};
+use stormglass_services::service::{
+    CallKind, Decision, Service, ServiceEvent, StoredRow, TableChange,
+};
 
 use super::{Action, MAX_ERRORS, Run};
 use crate::network::Side;
@@ -34,7 +36,7 @@ impl Run<'_> {
             let declared = self.job.services.clone();
             let mut service = match system {
                 System::Database => (self.postgres)()?.start(self.plan.seed, self.budget)?,
-                System::Embedded => Box::new(EmbeddedDatabase::default()),
+                System::Embedded => Box::new(EmbeddedDatabase::new(self.job.has_rules())),
                 _ => Box::new(HttpStubs::new(declared.stubs, declared.idempotency_key)),
             };
             if self.has_input_begun {
@@ -70,6 +72,7 @@ impl Run<'_> {
             ServiceEvent::Call { system: name, kind } => self.on_call(system, id, name, kind),
             ServiceEvent::Effect { system: name, id } => {
                 self.effects.insert((system, id), self.record.history.len());
+                self.record_table_changes(system);
                 self.note(Some(instance), ApplicationEvent::Effect(name));
             }
             ServiceEvent::Error { code, message } if self.database_errors < MAX_ERRORS => {
@@ -96,6 +99,20 @@ impl Run<'_> {
                 self.network.send(Side::Servers, id, None);
                 self.tell(system, |service| service.close(id));
             }
+        }
+    }
+
+    /// Records the latest changes of tables for the user's rules, as those of the next event.
+    pub(super) fn record_table_changes(&mut self, system: System) {
+        if !self.job.has_rules() {
+            return;
+        }
+        let mut changes = Vec::new();
+        self.with_service(system, |service| service.take_table_changes().map(|new| changes = new));
+        for TableChange { sink, row, copies, is_initial } in changes {
+            let written = (!is_initial).then_some(self.record.history.len());
+            let row = Row { key: row.key, value: row.value, written };
+            self.record.table_changes.entry(sink).or_default().push((row, copies));
         }
     }
 

@@ -160,6 +160,17 @@ fn medium_kinds_differ_by_seed() {
     assert!(destructive > 300, "{destructive}");
 }
 
+#[test]
+fn the_first_seeds_crash_at_each_step_of_a_commit() {
+    let scenario = catalog::load("aimed", &["chaos=[{commit-steps={}}]"]).unwrap();
+    let step = |seed| match &plan(&scenario.drawn(seed), seed).faults.last()?.trigger {
+        Trigger::On(on) => Some(on.event_name()),
+        Trigger::At(_) => None,
+    };
+    assert_eq!(BTreeSet::from_iter((0..6).map(|seed| step(seed).unwrap())).len(), 5);
+    assert_eq!(step(6), None);
+}
+
 /// Consecutive seeds enumerate all combinations. The next round repeats them with other random
 /// values.
 #[test]

@@ -144,7 +144,7 @@ pub(super) const CHAOS: &[ClusterOption] = options! {
         "chaos += { rolling = { who = '<<worker|supervisor|coordinator>>', down = '50ms..400ms', \
          every = '500ms..1s' } }",
     ],
-    "aimed", 1: ["chaos += { aimed = {} }"],
+    "aimed", 1: ["chaos += { aimed = {} }", "chaos += { commit-steps = {} }"],
     "systems", 1: ["chaos += { systems.spare-workers = true }"],
 };
 

@@ -137,7 +137,10 @@ pub fn run_focused(mut setup: Setup) -> RunOutcome {
 /// Returns the tables that differ from their references or expected rows, upstream ones first.
 pub fn wrong_tables(trace: &Trace, outcome: &RunOutcome) -> Vec<WrongTable> {
     let from_file = |violation: &Violation| {
-        let Finding::RowsDiffer { sink, difference, .. } = &violation.finding else { return None };
+        let (sink, difference) = match &violation.finding {
+            Finding::RuleViolated { sink, commit, .. } => (sink, commit),
+            finding => finding.listed_rows()?,
+        };
         let rows = outcome.rows.iter().find(|rows| rows.sink == sink.0)?;
         let published = rows.counts().into_keys().map(|row| (row.json(), row.values.to_vec()));
         let published = BTreeMap::from_iter(published);

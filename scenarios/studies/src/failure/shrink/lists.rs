@@ -23,8 +23,10 @@ const FORKS_PER_FAULT: u64 = 32;
 
 /// Settings that are never removed, because they define the claim under test or are left to
 /// another pass. A listed table is protected with all its keys.
-const PROTECTED_KEYS: [&str; 20] = [
+const PROTECTED_KEYS: [&str; 22] = [
     "name",
+    "always",
+    "expected-rows",
     "scripts",
     "allow-hazards",
     "topology.script",

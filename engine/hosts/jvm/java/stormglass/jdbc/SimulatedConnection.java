@@ -82,7 +82,12 @@ final class SimulatedConnection extends EmbeddedConnection {
     protected Object onCall(Call call) throws Exception {
         boolean commits = call.sql() == null
                 || session.getAutoCommit() && WRITES.matcher(call.sql()).find();
-        int permit = ask(commits ? "\"commit\"" : "\"query\"");
+        int letter = ask(commits ? "\"commit\"" : "\"query\"");
+        int permit = Character.toLowerCase(letter);
+        // A capital letter asks for the first rows, which only the user's own rules need.
+        if (permit != letter) {
+            link.report("{\"filled\":" + tables.firstRows + "}");
+        }
         if (permit == 's') {
             tables.shiftIds();
         }

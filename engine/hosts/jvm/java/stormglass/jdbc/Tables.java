@@ -33,6 +33,9 @@ final class Tables extends EmbeddedDatabase {
     /** The transaction for which each waiting transaction waits, if that is known. */
     final Map<Object, Object> waitsFor = new IdentityHashMap<>();
 
+    /** The rows with which the set-up has filled the tables, as `RowChange`s. */
+    final String firstRows;
+
     private final org.h2.engine.Database engine;
     private final Map<String, Contents> known = new HashMap<>();
     private final Set<String> shifted = new HashSet<>();
@@ -41,7 +44,7 @@ final class Tables extends EmbeddedDatabase {
         super("application", dialect);
         engine = ((SessionLocal) ((JdbcConnection) own.getConnection()).getSession()).getDatabase();
         setUp(setup);
-        takeChanges();
+        firstRows = takeChanges();
     }
 
     /** Advances each sequence once, so that generated ids differ from those of other runs. */
