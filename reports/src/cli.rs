@@ -211,7 +211,7 @@ fn run_catching_panics(
     arguments: impl Iterator<Item = OsString>,
     ends_process: bool,
 ) -> ExitStatus {
-    let registry = &crate::new_process::enter(registry.clone());
+    let registry = &crate::testing::new_process::enter(registry.clone());
     match catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments, ends_process))) {
         Ok(_) if stormglass_flink_host::jvm::has_shown_bug() => ExitStatus::Internal,
         Ok(exit) => exit,

@@ -71,7 +71,6 @@ pub mod figure;
 pub mod files;
 pub mod html;
 pub mod kinds;
-mod new_process;
 pub mod pinned;
 pub mod plot;
 pub mod prelude;

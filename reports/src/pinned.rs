@@ -18,7 +18,8 @@ use stormglass_runner::verdict::Verdict;
 use stormglass_topologies::Registry;
 
 use crate::page::Terminal;
-use crate::{cli, kinds, new_process};
+use crate::testing::new_process;
+use crate::{cli, kinds};
 
 /// Asserts that every case in a folder still passes.
 ///

@@ -59,7 +59,6 @@ use crate::files::hosts::{Hosts, comparing_rows};
 use crate::files::{self, Files};
 use crate::kinds::classify::Kind;
 use crate::kinds::cluster::export::OutputArgs;
-use crate::new_process::{self, test_name};
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::{Report, obligations, snapshot};
@@ -67,11 +66,13 @@ use crate::{cli, kinds, panics, shell};
 
 mod failure;
 mod input;
+pub(crate) mod new_process;
 mod rows;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use new_process::test_name;
 pub use rows::Rows;
 pub use values::{Action, Cluster, Fault, Target, Trigger};
 
@@ -203,6 +204,7 @@ impl Simulation {
     /// If the scenario names something that does not exist, such as a topology.
     #[track_caller]
     pub fn run(&self, seed: u64) -> TestRun {
+        new_process::note_run();
         self.run_with(seed, RowRecording::All, true)
     }
 
@@ -231,9 +233,9 @@ impl Simulation {
     /// not compared, is written to standard error once, also if the test passes.
     ///
     /// # Panics
-    /// If a seed violates an invariant, with its shrunk run and the command that replays the case. Also
-    /// if the job fails for good in a seed, more than 5 % of the seeds reach no verdict, or none
-    /// exercises a declared fault, expected result, threshold or `sometimes`.
+    /// If a seed violates an invariant, with its shrunk run and the command that replays the case.
+    /// Also if the job fails for good in a seed, more than 5 % of the seeds reach no verdict, or
+    /// none exercises a declared fault, expected result, threshold or `sometimes`.
     #[track_caller]
     pub fn passes(&self, seeds: Range<u64>) {
         if new_process::is_waiting() {
@@ -430,7 +432,8 @@ fn with_options_in_tests(page: &str) -> String {
     for (advice, form) in OPTIONS_IN_TESTS.iter().filter(|(advice, _)| page.contains(advice)) {
         lines += &format!("\nin Rust  {} is {form}", advice.trim_matches(['`', ' ']));
     }
-    page.replacen("\ndigest ", &format!("{lines}\ndigest "), 1)
+    let last_lines = if page.contains("\ndigest ") { "\ndigest " } else { "\nreplay " };
+    page.replacen(last_lines, &format!("{lines}{last_lines}"), 1)
 }
 
 /// Returns the command that replays a case in the calling test.

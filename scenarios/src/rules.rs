@@ -101,8 +101,11 @@ impl<'a> Always<'a> {
         let mut all = Vec::from_iter(tables.iter().map(GrowingTable::visible));
         all.extend_from_slice(input);
         if commits.is_empty() && has_types && matches!(self, Always::Query(_)) {
-            // This finds the errors of the query.
-            self.evaluate(&all, sinks.len())?;
+            // This finds the errors of the query. A rule can also say that a sink stays empty.
+            let is_true = matches!(self.evaluate(&all, sinks.len())?, Truth::True);
+            if is_true && sinks.iter().any(|sink| !sink.changes.is_empty()) {
+                return Ok(RuleResult::Holds);
+            }
         }
 
         let (mut result, mut rows_read) = (RuleResult::NeverEvaluated, 0);

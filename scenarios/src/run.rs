@@ -79,7 +79,8 @@ mod termination;
 mod topology_run;
 mod trial;
 
-pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
+pub use crate::outcome::rows::ComponentTable;
+pub use crate::run::inspect::state_tables::TablesAndRows;
 pub use checks::warnings::component_name;
 pub use inspect::assumptions::stubs;
 pub use inspect::endless::{ReleasedRows, SpareTasks, add_stuck_rows, states_partitions};

@@ -291,6 +291,10 @@ impl ScriptArgs {
             add(&format!("--input {table}={}", file.display()), setting);
         }
         for (sink, file) in &self.expected {
+            if self.expected.iter().any(|(name, other)| name == sink && other != file) {
+                let problem = Diagnostic::new("--expect", format!("`{sink}` is expected twice"));
+                return Err(problem.help("keep one file or query for each sink"));
+            }
             let text = file.display().to_string();
             let argument = format!("--expect {sink}={text}");
             let rows = if text == NO_ROWS || is_query(&text) { text } else { relative(file) };

@@ -100,7 +100,8 @@ impl Report<'_> {
             Some(_) => "`explain` the saved case, to see the cause",
             None => "`shrink` the saved case, then `explain` it, to see the cause",
         });
-        part.each("shrunk", self.shrunk.as_ref().map(super::failure::describe_shrinkage));
+        let shrunk = self.shrunk.as_ref().filter(|_| !violations.is_empty());
+        part.each("shrunk", shrunk.map(super::failure::describe_shrinkage));
         part.each("next", next);
         part
     }

@@ -32,6 +32,9 @@ pub(crate) fn stable_rows(setup: &Setup, outcome: &RunOutcome) -> String {
             let fields = table.left_out.join(", ");
             out += &format!("{} is without {fields}, which differ between runs\n", table.sink);
         }
+        if !table.last_values.is_empty() {
+            out += &table_lines(&format!("{} ends with", table.sink), &table.last_values);
+        }
         out += &table_lines(&table.sink, &table.rows());
     }
     out

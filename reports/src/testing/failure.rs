@@ -8,10 +8,12 @@ use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::failure::shrink::{ShrinkBudget, Shrinkage, shrink};
 
-use super::{TestRun, add_trace_of_wrong_values, replay_command, with_options_in_tests};
+use super::{
+    TestRun, add_trace_of_wrong_values, new_process, replay_command, with_options_in_tests,
+};
 use crate::page::Terminal;
+use crate::panics;
 use crate::summary::Report;
-use crate::{new_process, panics};
 
 /// Tests run in parallel already, and only their own thread keeps panics quiet.
 const BUDGET: ShrinkBudget = ShrinkBudget { runs: 400, jobs: 1 };

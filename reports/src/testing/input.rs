@@ -22,7 +22,7 @@ pub(super) struct GivenTopic {
     /// The key of its settings.
     key: String,
     records: usize,
-    /// The field with the event time, and the milliseconds from the first record to the last.
+    /// The field with the event time, and the milliseconds from its first to its latest value.
     times: Option<(String, i64)>,
 }
 
@@ -40,11 +40,12 @@ impl GivenTopic {
     }
 }
 
-/// Returns the milliseconds from the first line to the last, if each has the field.
+/// Returns the milliseconds from the first line to the latest, if each has the field.
 fn span_of(lines: &str, field: &str) -> Option<i64> {
     let time = |line| serde_json::from_str::<serde_json::Value>(line).ok()?.get(field)?.as_i64();
     let times: Vec<i64> = lines.lines().map(time).collect::<Option<_>>()?;
-    times.iter().all(|time| *time >= 0).then(|| times[times.len() - 1] - times[0])
+    let span = times.iter().max()? - times[0];
+    times.iter().all(|time| *time >= 0).then_some(span)
 }
 
 impl Simulation {

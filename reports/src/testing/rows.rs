@@ -186,8 +186,8 @@ impl TestRun {
         sink
     }
 
-    /// Returns the rows of all sinks as text: sorted, one per line, as JSON. They are those on which
-    /// runs without faults agree, so they change only with the job's behaviour.
+    /// Returns the rows of all sinks as text: sorted, one per line, as JSON. They are those on
+    /// which runs without faults agree, so they change only with the job's behaviour.
     ///
     /// # Panics
     /// If the run has violated an invariant, which these rows would not show.

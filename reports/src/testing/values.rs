@@ -12,9 +12,9 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Text;
 use stormglass_topologies::Registry;
 
+use super::new_process::{self, test_name};
 use super::{Simulation, or_panic};
 use crate::files::Files;
-use crate::new_process::{self, test_name};
 
 /// The scenario of [`Simulation::new`], after its name.
 const DEFAULTS: &str = r#"

@@ -330,7 +330,8 @@ pub struct Scenario {
     /// loaded.
     #[setting(skip)]
     pub pace: RecordedPace,
-    /// Time by which all wall clocks are ahead, in a run that looks for copies of the clock.
+    /// Time by which all wall clocks are ahead: to match the event times of the user's topology, or
+    /// in a run that looks for copies of the clock.
     #[setting(skip)]
     pub clock_shift: Span,
     /// Source text of the scenario; ignored in comparisons.

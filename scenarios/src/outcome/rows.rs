@@ -51,6 +51,17 @@ pub struct VisibleChange {
     pub row: PublishedRow,
 }
 
+/// The state of a component: a row for each key.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ComponentTable {
+    /// Name of the component.
+    pub name: String,
+    /// Names of the columns: those of the key, then those of the states.
+    pub columns: Vec<String>,
+    /// The rows, in the order of their keys.
+    pub rows: Vec<Vec<Value>>,
+}
+
 /// The changes that one sink has made visible.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SinkRows {
@@ -118,6 +129,12 @@ impl SinkRows {
         let latest = BTreeMap::from_iter(keyed).into_values().filter(|change| change.kind.adds());
         let changes = self.changes.iter().filter(|change| change.key.is_none()).chain(latest);
         add_up(changes.map(|change| (change.row.clone(), if change.kind.adds() { 1 } else { -1 })))
+    }
+
+    /// Returns the rows that the changes add, in their order.
+    pub(crate) fn added_rows(&self) -> Vec<PublishedRow> {
+        let added = self.changes.iter().filter(|change| change.kind.adds());
+        added.map(|change| change.row.clone()).collect()
     }
 
     /// Whether a change removes a row that has no key, so that repeating it alters the table.

@@ -62,6 +62,11 @@ pub fn of_query(
     input: &[StaticTable],
 ) -> Result<ExpectedRows, Diagnostic> {
     let result = run_query(&SqlRule::new(query), &format!("`{sink}`"), input)?;
+    if let Some(index) = result.columns.iter().position(|name| name.starts_with("EXPR$")) {
+        let message = format!("column {} has no name", index + 1);
+        let problem = Diagnostic::new(&format!("the query of `{sink}`"), message);
+        return Err(problem.help("add AS, and the member of the sink's rows that it computes"));
+    }
     Ok(ExpectedRows::computed(sink, query, fields_of(&result), &result.rows))
 }
 
@@ -90,7 +95,9 @@ fn matching_fields(
     if let Some(by_name) = columns.iter().map(named).collect() {
         return Ok(by_name);
     }
-    if columns.len() == fields.len() {
+    let is_in_place =
+        |(name, field): (&String, &RowField)| field.name == *name || named(name).is_none();
+    if columns.len() == fields.len() && columns.iter().zip(&fields).all(is_in_place) {
         return Ok(fields);
     }
     let names = Vec::from_iter(fields.iter().map(|field| field.name.as_str())).join("`, `");

@@ -13,6 +13,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::rows::{PublishedRow, RowField, from_json};
 use stormglass_reference_sql::StaticTable;
 use stormglass_reference_sql::table_input::TableInput;
+use stormglass_runner::panics;
 use stormglass_sim::time::Instant;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_functions::cast::format_value;
@@ -131,7 +132,8 @@ fn of_spout(topology: &Topology, spout: &Component, records: &[(Root, Record)]) 
     let mut harness = TopologyHarness::new(topology);
     let mut rows = Vec::new();
     for (root, record) in records {
-        let Ok((_, tuples)) = harness.read(&spout.name, *root, record) else { continue };
+        let read = panics::catch(|| harness.read(&spout.name, *root, record));
+        let Ok(Ok((_, tuples))) = read else { continue };
         let own = tuples.into_iter().filter(|tuple| stream.name == tuple.stream);
         rows.extend(own.map(|tuple| tuple.values));
     }

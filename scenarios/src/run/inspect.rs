@@ -53,7 +53,7 @@ pub(super) mod profile;
 pub(super) mod quiet;
 pub(super) mod repetition;
 pub(super) mod state_tables;
-mod steps;
+pub(super) mod steps;
 
 /// Inspection interval while a checkpoint file is corrupt or missing.
 const DEFECT_INTERVAL: Span = Span::millis(100);

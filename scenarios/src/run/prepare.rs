@@ -168,6 +168,11 @@ impl Setup {
         let host = registry.hosts::<Arc<dyn Host>>().find(|host| host.accepts(scenario.hosting()));
         // Shipped and generated jobs test the engine, and many depend on time on purpose.
         let is_own_code = registry.is_own(&scenario.topology.name) && !topology.is_sql();
+        let mut scenario = scenario;
+        if let Some(epoch) = scenario.pace.epoch.filter(|_| is_own_code) {
+            // The user's code can compare the clock with the time of a record.
+            Arc::make_mut(&mut scenario).clock_shift = epoch;
+        }
         let is_own_job = (is_own_code || topology.is_sql() || scenario.hosting() == Hosting::Job)
             && !scenario.is_generated_job();
         let fault_free = registry.hosts::<Arc<FaultFreeRuns>>().next().filter(|_| is_own_job);

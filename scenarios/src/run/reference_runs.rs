@@ -10,7 +10,8 @@
 //! scope, the experiment of `overload` has faster machines, that of `timeouts` has no timeouts, and
 //! [`results_without_expiry`] disables state TTL. The preliminary runs of `aim` find the times of
 //! operations, and those of `suspicions` settle warnings. The `fault_free` runs show which are the
-//! `stable_rows` of a job, for the `comparison` with a run that has faults.
+//! `stable_rows` of a job and its `running_totals`, for the `comparison` with a run that has
+//! faults.
 //!
 //! A branch is a copy of a run that continues with other faults. A skip jumps over a stretch of
 //! virtual time in which the job is idle.
@@ -36,6 +37,8 @@ pub(super) mod comparison;
 pub(super) mod fault_free;
 pub(super) mod fault_model;
 mod overload;
+pub(super) mod repeated_rows;
+mod running_totals;
 mod shortfall;
 pub(super) mod stable_rows;
 pub(super) mod suspicions;

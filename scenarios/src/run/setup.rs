@@ -30,9 +30,10 @@ use stormglass_verdict::finding::Invariant;
 use crate::outcome::TopicFacts;
 use crate::outcome::rows::{RowRecorder, RowRecording};
 use crate::run::host::{Host, HostedOperators};
+use crate::run::inspect::memory::process::NewProcess;
+use crate::run::reference_runs::fault_free::results::FaultFreeRuns;
 use crate::run::savepoint::Savepoint;
 use crate::run::savepoint::old_run::OldRun;
-use crate::run::{FaultFreeRuns, NewProcess};
 use crate::trace::Focus;
 
 /// Number of records from which a run compares results by their checksums.

@@ -42,6 +42,7 @@ pub use facts::{
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;
+pub use signature::reaches;
 
 impl Violation {
     /// Returns the invariant that is violated.
@@ -724,8 +725,8 @@ findings! {
         "{check} panicked: {message} (seed {seed})",
 
     [ExpectedRows]
-    /// The table of a sink differs from its expected rows. `file` has them, or is their query or the
-    /// place of their model.
+    /// The table of a sink differs from its expected rows. `file` has them, or is their query or
+    /// the place of their model.
     RowsDiffer { sink: Name, file: Name, difference: RowDifference<String> },
 
     [Always]

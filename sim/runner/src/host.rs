@@ -28,6 +28,7 @@ use crate::host::recorder::{Action, Recorder, Shared};
 use crate::outcome::FailureEvidence;
 use crate::trace::EntryKind;
 
+pub mod disk;
 pub(crate) mod messages;
 pub(crate) mod process;
 pub(crate) mod recorder;

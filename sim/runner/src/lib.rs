@@ -21,7 +21,6 @@
 pub mod case;
 pub mod case_header;
 pub mod difference;
-pub mod disk;
 pub mod failure;
 pub mod fault;
 pub mod host;
@@ -39,3 +38,5 @@ pub mod system;
 pub mod trace;
 pub mod trial;
 pub mod verdict;
+
+pub use host::disk;

@@ -26,8 +26,17 @@ impl<'a> SqlRule<'a> {
 
     /// Whether the query may read a table.
     pub fn mentions(&self, table: &str) -> bool {
-        self.query.to_lowercase().contains(&table.to_lowercase())
+        has_word(&self.query.to_lowercase(), &table.to_lowercase())
     }
+}
+
+/// Whether `word` occurs in `text`, other than as a part of a longer name or number.
+pub fn has_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(start, _)| {
+        let neighbours =
+            [text[..start].chars().next_back(), text[start + word.len()..].chars().next()];
+        !neighbours.into_iter().flatten().any(char::is_alphanumeric)
+    })
 }
 
 /// Whether a text is a query, and not the name of a file.

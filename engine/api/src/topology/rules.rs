@@ -19,8 +19,8 @@ use core::panic::Location;
 
 use smol_str::SmolStr;
 
+use super::typed::record::{Data, from_row};
 use crate::component::Outcome;
-use crate::typed::{Data, from_row};
 use crate::value::Value;
 
 /// A condition on the rows that readers can see.

@@ -51,7 +51,7 @@ mod bolt;
 mod decode;
 mod encode;
 mod join;
-mod record;
+pub(super) mod record;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -185,9 +185,9 @@ fn seen_failures(tally: &Tally) -> Failures {
     let mut seen = Failures::from_iter(pinned.map(|id| (id.clone(), known(id))));
     for group in &tally.failures {
         let id = group.signature.id();
-        let extent = match (known(&id), Extent::of(group, tally.runs)) {
-            (Some(known), Some(found)) => Some(known.updated(&found, tally.runs)),
-            (known, found) => found.or(known),
+        let extent = match known(&id) {
+            Some(known) => Some(known.updated(group, tally.decided())),
+            None => Extent::of(group, tally.decided()),
         };
         seen.insert(id, extent);
     }

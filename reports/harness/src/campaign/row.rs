@@ -98,6 +98,9 @@ pub struct WrongRows {
     pub(super) common: BTreeSet<u32>,
     /// Whether the runs differ in their wrong rows.
     pub(super) is_varying: bool,
+    /// The number of wrong rows in the run with the fewest, and in that with the most.
+    pub(super) fewest: u64,
+    pub(super) most: u64,
 }
 
 impl WrongRows {
@@ -106,7 +109,14 @@ impl WrongRows {
         let numbers = [counts.missing, counts.changed, counts.repeated];
         let found = Anomaly::ALL.iter().zip(numbers).filter(|(_, number)| *number > 0);
         let anomalies = found.map(|(anomaly, _)| *anomaly).collect();
-        WrongRows { anomalies, common: BTreeSet::new(), is_varying: false }
+        let rows = numbers.iter().sum();
+        WrongRows {
+            anomalies,
+            common: BTreeSet::new(),
+            is_varying: false,
+            fewest: rows,
+            most: rows,
+        }
     }
 
     /// Returns the wrong rows of a run that lists them.
@@ -122,6 +132,7 @@ impl WrongRows {
         self.is_varying |= other.is_varying || self.common != other.common;
         self.common.retain(|row| other.common.contains(row));
         self.anomalies.extend(other.anomalies);
+        (self.fewest, self.most) = (self.fewest.min(other.fewest), self.most.max(other.most));
     }
 }
 

@@ -458,8 +458,12 @@ impl Tally {
     /// Whether the baseline lacks a failure, or has it with other wrong rows.
     pub fn is_new(&self, group: &FailureGroup) -> bool {
         let Some(known) = self.known.get(&group.signature.id()) else { return true };
-        let extents = known.as_ref().zip(Extent::of(group, self.runs));
-        extents.is_some_and(|(known, found)| !known.covers(&found, self.runs))
+        known.as_ref().is_some_and(|known| !known.covers(group, self.decided()))
+    }
+
+    /// Returns the number of runs that have passed or failed.
+    pub(crate) const fn decided(&self) -> u64 {
+        self.passed + self.failed
     }
 
     /// Returns the number of runs with a new failure. A run with several can count more than once,

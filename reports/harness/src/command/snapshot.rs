@@ -1,8 +1,8 @@
 //! `--snapshot`: compares the rows and the history of a run with stored files, or stores them.
 //!
 //! The rows are the final contents of the sinks. The *history* lists the run's faults and their
-//! effects, as text that stays stable under small changes to the job. Generated input is stored with
-//! them, for later runs to read.
+//! effects, as text that stays stable under small changes to the job. Generated input is stored
+//! with them, for later runs to read.
 
 use std::path::Path;
 use std::time::Duration;

@@ -250,7 +250,7 @@ impl ApplicationCase {
     }
 
     /// A cached reference can be stale, since the cache cannot know all that a job reads. So a run
-    /// that does not pass against one is repeated with a fresh one.
+    /// that does not pass against one is checked again with a fresh one.
     fn checked_run(&self) -> Result<CheckedRun> {
         let was_fresh =
             self.application.testbed().map(|_| self.application.fresh.get().is_some())?;
@@ -258,8 +258,11 @@ impl ApplicationCase {
         if was_fresh || run.verdict() == Verdict::Passed {
             return Ok(run);
         }
-        self.application.prepare_afresh()?;
-        self.run_once()
+        match self.application.prepare_afresh()? {
+            // In real time, a second run could miss the race that the first has met.
+            Ok(testbed) if !testbed.job.is_repeatable() => Ok(testbed.check(run.outcome)?),
+            _ => self.run_once(),
+        }
     }
 
     fn run_once(&self) -> Result<CheckedRun> {

@@ -112,6 +112,56 @@ fn a_time_to_live_that_a_recovery_outlasts_fails_unless_it_is_accepted() {
     payments(Span::hours(24)).passes(0..3);
 }
 
+/// Folds the amounts of each of three accounts, and publishes each result.
+fn totals(tasks: u16, fold: fn(i64, i64) -> i64) -> Simulation {
+    let flow = Dataflow::new("totals");
+    let accounts = flow.spout::<Event>("events", 2).fields(&["kind"]);
+    let totals = accounts.stateful_map("fold", tasks, move |paid, total: &mut i64| {
+        *total = fold(*total, paid.cents);
+        Event { cents: *total, ..paid }
+    });
+    totals.sink("publish", 1);
+    let paid = |id| event(["a", "b", "c"][id as usize % 3], id, (id + id * 37 % 50) as i64);
+    Simulation::new(flow.finish()).input(&Vec::from_iter((0..200).map(paid)))
+}
+
+#[test]
+fn only_the_last_values_of_a_running_total_count() {
+    totals(2, i64::max).passes(0..6);
+    let snapshot = |tasks, fold| totals(tasks, fold).run(7).rows_snapshot();
+    let sums = snapshot(2, |total, cents| total + cents);
+    assert!(sums.contains("publish ends with {\"kind\":\"a\",\"cents\":"), "{sums}");
+    assert_eq!(sums, snapshot(5, |total, cents| total + cents));
+    assert_ne!(sums, snapshot(2, |total, cents| total + 100 * cents));
+}
+
+#[test]
+fn a_running_total_that_expires_in_a_recovery_fails() {
+    const TOTAL: ValueState<i64> = ValueState::new("total").ttl(Ttl::new(Span::secs(1)));
+    #[derive(Clone)]
+    struct Sum;
+    impl Bolt for Sum {
+        type Input = Event;
+        type Output = Event;
+
+        fn declare(&self, declarer: &mut Declarer) {
+            declarer.state(TOTAL);
+        }
+
+        fn execute(&mut self, paid: Event, cx: &mut Context<Event>) -> Result<(), ComponentError> {
+            let cents = TOTAL.get(cx).unwrap_or(0) + paid.cents;
+            TOTAL.put(cx, &cents);
+            cx.emit(Event { cents, ..paid });
+            Ok(())
+        }
+    }
+    let flow = Dataflow::new("sums");
+    flow.spout::<Event>("events", 2).fields(&["kind"]).bolt("sum", 2, Sum).sink("publish", 1);
+    let input = Vec::from_iter((0..800).map(|id| event("a", id, id as i64 % 7)));
+    let (_, words) = failure(Simulation::new(flow.finish()).input(&input));
+    assert!(words.contains("`total` of sum expires"), "{words}");
+}
+
 /// Books each transfer on two accounts.
 fn ledger(add_rule: impl Fn(&Dataflow)) -> Simulation {
     let flow = Dataflow::new("ledger");

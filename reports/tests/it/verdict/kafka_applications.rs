@@ -198,7 +198,8 @@ fn a_failure_against_a_cached_reference_repeats_the_reference() {
     for name in ["first", "second"] {
         let output = project.folder.shell(&format!(
             "export XDG_CACHE_HOME=$PWD/cache; touch names/{name}
-             stormglass run app.jar --class Main --class-path '{clients}' --fault none -- $PWD/names"
+             stormglass run app.jar --class Main --class-path '{clients}' --fault none \
+               -- $PWD/names"
         ));
         assert_says(&output, 0, "passed");
     }

@@ -555,7 +555,10 @@ fn a_row_that_still_waits_for_its_partner_in_processing_time_is_not_missing() {
          SELECT x.k, y.v FROM t x FULL JOIN t y
          ON x.k = y.v AND y.pt BETWEEN x.pt AND x.pt + INTERVAL '1' HOUR"
     );
-    expect(&script("waits-for-partner", &text), "job.sql", 0, "cells undetermined");
+    let folder = script("waits-for-partner", &text);
+    // A replay changes which of two rows comes first.
+    expect(&folder, "job.sql", 1, "hazard: timing");
+    expect(&folder, "job.sql --allow timing", 0, "cells undetermined");
 }
 
 /// The operator of a group window forgets its watermark at a restart.

@@ -48,6 +48,9 @@ fn expected_rows_follow_from_the_input_while_it_shrinks() {
     let folder = bank("expect");
     let run = format!("stormglass run {JOB} --expect 'balances={SUMS}' --case a.case.json");
     assert_says(&folder.shell(&run), 0, "passed");
+    assert_says(&folder.shell(&format!("{run} --expect balances=none")), 64, "expected twice");
+    let swapped = run.replace("account, SUM(cents)", "SUM(cents), account");
+    assert_says(&folder.shell(&swapped), 64, "give each a name of the sink");
     set_query(&folder, &SUMS.replace("GROUP", "WHERE id <> 7 GROUP"));
     assert_says(&folder.shell(&run), 1, "a1");
     assert_says(&folder.shell("stormglass shrink a.case.json"), 1, "30 records to 1;");
@@ -94,9 +97,14 @@ fn a_pinned_hazard_fails_as_long_as_a_search_finds_it() {
 
 #[test]
 fn an_edit_without_effect_changes_no_snapshot() {
-    for format in ["json", "csv"] {
-        let folder = bank(&format!("snapshot-{format}"));
-        let script = folder.read("job.sql").replace("'json'", &format!("'{format}'"));
+    let sources = [
+        "'kafka', 'topic' = 'payments', 'format' = 'json'",
+        "'kafka', 'topic' = 'payments', 'format' = 'debezium-json'",
+        "'filesystem', 'path' = '/payments', 'format' = 'csv'",
+    ];
+    for (number, source) in sources.into_iter().enumerate() {
+        let folder = bank(&format!("snapshot-{number}"));
+        let script = folder.read("job.sql").replace(sources[0], source);
         let run = |old: &str, new: &str, option: &str| {
             folder.write("job.sql", &script.replacen(old, new, 1));
             folder.shell(&format!("stormglass run job.sql --snapshot kept {option}"))
@@ -114,4 +122,37 @@ fn an_edit_without_effect_changes_no_snapshot() {
         folder.write("kept/generated.txt", "# version 2\n{}\n");
         assert_says(&run("", "", ""), 64, "line 2: missing field `table`");
     }
+}
+
+#[test]
+fn at_least_once_checkpoints_must_not_change_a_sum() {
+    let folder = bank("at-least-once");
+    let payment = |id| format!("{{\"id\":{id},\"account\":\"a{}\",\"cents\":1}}\n", id % 3);
+    folder.write("payments.jsonl", &String::from_iter((0..2_000).map(payment)));
+    let campaign = |mode: &str| {
+        let settings = format!("SET 'execution.checkpointing.mode' = '{mode}';");
+        let script = format!("{settings}SET 'parallelism.default' = '3';{TABLES}");
+        folder.write("job.sql", &format!("{script}\nINSERT INTO balances {SUMS};"));
+        folder.shell(&format!("stormglass campaign {JOB} --seeds 12 --no-shrink --max-fail 1"))
+    };
+    assert_says(&campaign("AT_LEAST_ONCE"), 1, "state counts records twice");
+    assert_says(&campaign("EXACTLY_ONCE"), 0, "passed");
+}
+
+#[test]
+fn repeated_rows_must_not_change_the_sums_of_the_next_job() {
+    let folder = bank("two-stages");
+    let run = |query: &str| {
+        let script = format!(
+            "{TABLES} CREATE TABLE copies (id BIGINT, account STRING, cents BIGINT)
+             WITH ('connector' = 'kafka', 'topic' = 'copies', 'format' = 'json');
+             INSERT INTO copies SELECT * FROM payments; INSERT INTO balances {query};"
+        );
+        folder.write("job.sql", &script);
+        folder.shell(&format!("stormglass campaign {JOB} --seeds 4 --no-shrink"))
+    };
+    let sums = SUMS.replace("payments", "copies");
+    assert_says(&run(&sums), 1, "it repeats rows in copies");
+    assert_says(&run(&sums.replace("SUM", "MAX")), 0, "passed");
+    assert_says(&run(&sums.replace("copies", "(SELECT DISTINCT * FROM copies)")), 0, "passed");
 }

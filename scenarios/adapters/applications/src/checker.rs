@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use stormglass_format::budget::Name;
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::difference::RowDifference;
+use stormglass_runner::rule::has_word;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::excuses::EXCUSES;
@@ -91,15 +92,6 @@ fn has_repeats(run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool 
         // A producer without input begins again after a restart.
         || run.arrivals.is_empty() && run.trace.is_none() && run.faults().next().is_some()
         || run.trace.iter().any(Trace::has_failures)
-}
-
-/// Whether `word` occurs in `text`, other than as a part of a longer word or number.
-fn has_word(text: &str, word: &str) -> bool {
-    text.match_indices(word).any(|(start, _)| {
-        let neighbours =
-            [text[..start].chars().next_back(), text[start + word.len()..].chars().next()];
-        !neighbours.into_iter().flatten().any(char::is_alphanumeric)
-    })
 }
 
 impl SinkRule {

@@ -322,7 +322,14 @@ impl Testbed {
     pub fn run(&self, plan: &ApplicationPlan, on_line: OnLine<'_>) -> Result<CheckedRun, String> {
         let expectation = |so_far: &ApplicationOutcome| self.reference.standing(so_far);
         plan.check(&self.job, &self.reference.run.plan)?;
-        let outcome = self.launcher.run(&self.job, plan, &expectation, on_line)?;
+        self.check(self.launcher.run(&self.job, plan, &expectation, on_line)?)
+    }
+
+    /// Decides the verdict on a run.
+    ///
+    /// # Errors
+    /// As [`Testbed::run`].
+    pub fn check(&self, outcome: ApplicationOutcome) -> Result<CheckedRun, String> {
         let mut checks = self.reference.checks(&outcome);
         self.reference.check_rules(&self.job, &self.launcher.input, &outcome, &mut checks)?;
         if !self.job.is_repeatable() {

@@ -18,7 +18,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::effective_text;
 use stormglass_flink_rules::options::{DEFAULTS, FlinkOptions};
-use stormglass_runner::rule::SqlRule;
+use stormglass_runner::rule::{SqlRule, has_word};
 use stormglass_runner::stored::migrate_scenario;
 use stormglass_sim::settings::{
     SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode, suggest,
@@ -224,7 +224,7 @@ fn keep_keys_of_job(written: &mut TreeNode, script: &ScenarioScript) {
         let mut words = rule.query.split_whitespace();
         let table = words.find(|word| word.eq_ignore_ascii_case("FROM")).and(words.next());
         inserts.iter().all(|insert| !rule.mentions(&insert.sink))
-            && table.is_some_and(|table| script.text().contains(table.trim_matches(['`', ')'])))
+            && table.is_some_and(|table| has_word(script.text(), table.trim_matches(['`', ')'])))
     };
     if written.get("always").is_some()
         && let SettingsTree::List(rules) = &mut written.child("always").tree

@@ -73,7 +73,7 @@ pub struct TopologyChoice {
     pub job: Option<u16>,
     /// Facts that hold for all records of a script's table, such as "orders: never deleted".
     /// Generated rows respect them. `--fact` adds one.
-    #[setting(default, not_drawn = "a generated job takes any rows")]
+    #[setting(default)]
     pub facts: Vec<String>,
     /// The planner and operators that run the script: "stormglass", or "flink" for those of your
     /// installation, with the settings of `jar`. `--flink` sets it.

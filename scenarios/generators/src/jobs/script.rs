@@ -214,6 +214,10 @@ impl ScriptWriter<'_, '_> {
                 }
                 generator => self.draft.set(&key, topic(generator)),
             }
+            // A versioned table without deletes keeps each key's history to the end.
+            if table.name == "versions" && self.draft.job.seed.is_multiple_of(3) {
+                self.draft.add("topology.facts", "'versions: never deleted'");
+            }
         }
     }
 

@@ -15,7 +15,7 @@
 
 pub use crate::run_oracle::with_reference;
 pub use crate::select::{StaticTable, select};
-pub use crate::written::written_records;
+pub use crate::written::{final_rows, written_records};
 
 pub mod batch_result;
 mod cell;

@@ -38,6 +38,27 @@ pub fn written_records(
     records
 }
 
+/// Runs a script with one sink without faults, and returns its distinct final rows.
+pub fn final_rows(
+    script: &Script,
+    records_of: &dyn Fn(&TableDescription) -> Vec<Record>,
+    epoch: Span,
+) -> BTreeSet<Vec<Value>> {
+    let table = final_table(script, &published(script, records_of, epoch));
+    table.into_iter().filter(|(_, copies)| *copies > 0).map(|(row, _)| row).collect()
+}
+
+/// Adds up the changes of a script with one sink.
+fn final_table(script: &Script, changes: &[(Instant, Vec<Value>)]) -> Vec<(Vec<Value>, i64)> {
+    let mut key = Vec::new();
+    if let Some(target) = script.job.inserts[0].target.map(|at| &script.job.tables[at]) {
+        let written = target.written_columns();
+        key.extend((0..written.len()).filter(|at| target.key.contains(&written[*at])));
+    }
+    let key = Some(&key[..]).filter(|key| !key.is_empty());
+    visible_table(changes.iter().map(|(_, change)| change), key).into_iter().collect()
+}
+
 /// Runs a script with one sink, and returns the changes with their times. A failure ends them; the
 /// run then reports it.
 fn published(
@@ -89,11 +110,7 @@ fn stored(
         return Vec::new();
     };
     if reader.connector == TableConnector::Jdbc || script.is_looked_up(&reader.name) {
-        let written = target.written_columns();
-        let key =
-            Vec::from_iter((0..written.len()).filter(|at| target.key.contains(&written[*at])));
-        let key = Some(&key[..]).filter(|key| !key.is_empty());
-        let rows = visible_table(changes.iter().map(|(_, change)| change), key).into_iter();
+        let rows = final_table(writer, &changes).into_iter();
         let copies = |(row, times): (Vec<Value>, i64)| {
             vec![
                 (AT_START, [vec![RowKind::Insert.name().into()], row].concat());

@@ -82,6 +82,7 @@ pub(super) fn check(
             collector.add_query_losses(sink);
             collector.add_effects_of_late_rows(sink);
             collector.add_reopened_windows(sink);
+            collector.add_inexact_results(sink);
         }
         setup.topology.components().iter().for_each(|place| collector.add_failed_tuples(place));
         collector.add_repeated_rows();
@@ -408,6 +409,22 @@ impl Collector<'_> {
     }
 
     /// Returns the number of rows in which a sink differs from its batch result for a cause.
+    /// Adds the wrong results of a script that has chosen at-least-once checkpoints. Its readers
+    /// can remove a repeated row, but cannot correct a sum.
+    fn add_inexact_results(&mut self, sink: &Component) {
+        let script = self.setup.scenario.origin.script();
+        let has_state = self.checkers.dataflow.upstream(sink).any(Component::is_keyed);
+        if !has_state || !script.is_some_and(|script| script.has_at_least_once_job()) {
+            return;
+        }
+        let rows = self.differing_rows(sink, &DeviationCause::InexactProcessing);
+        let detail = "after a restore, state counts records twice; set \
+                      'execution.checkpointing.mode' = 'EXACTLY_ONCE'";
+        let changed = RecordOutcome::new(OutcomeRule::ChangedRows, Altered, &sink.name, rows);
+        let is_own = self.partitions(sink).into_iter().any(|partition| self.is_own(partition));
+        self.add_as(RecordOutcome { detail: Some(detail.into()), ..changed }, is_own, &[sink]);
+    }
+
     fn differing_rows(&self, sink: &Component, cause: &DeviationCause) -> u64 {
         let results = self.outcome.results.iter().filter(|result| result.sink == sink.name);
         let deviations = results.flat_map(|result| &result.deviations);

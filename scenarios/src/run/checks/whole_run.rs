@@ -9,6 +9,7 @@ use stormglass_verdict::finding::{Finding, Subject, UserText, Violation};
 use crate::outcome::RunOutcome;
 use crate::run::inspect::{memory, repetition};
 use crate::run::other_jobs::topic_sealer::RehearsalMismatch;
+use crate::run::reference_runs::repeated_rows;
 use crate::run::reference_runs::{fault_model, suspicions};
 use crate::run::{PanicPayload, Run, Setup, conclusion};
 
@@ -59,6 +60,7 @@ impl Run {
             // The further runs are for a job that has passed so far.
             outcome.decide();
             self.compare_with_fault_free(origin, &mut outcome);
+            repeated_rows::check(origin, &mut outcome);
             memory::check(origin, &mut outcome);
             suspicions::settle(origin, &mut outcome);
         }

@@ -6,8 +6,6 @@
 //! first, so that none finds what the earlier records have left in memory. Both must publish the
 //! same rows. A constant, or a cache of a pure function, gives the same rows in any order.
 
-use std::fmt::Debug;
-use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use stormglass_api::codec::{Decode, Encode};
@@ -22,6 +20,7 @@ use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 
+pub use self::process::NewProcess;
 use super::steps::{Published, Schedule, Step, check_runs_alone, orders_of_records};
 use super::{fields, repetition};
 use crate::outcome::RunOutcome;
@@ -29,20 +28,10 @@ use crate::outcome::record_outcomes::OutcomeRule;
 use crate::run::reference_runs::comparison;
 use crate::run::{Setup, component_name};
 
+pub(crate) mod process;
+
 /// Number of segments. A short input has one for each record.
 const SEGMENTS: usize = 16;
-
-/// Starts this program again, in a process whose memory no job has used.
-pub trait NewProcess: Debug + Send + Sync + RefUnwindSafe {
-    /// Returns the result of [`serve`] for a request, in a new process with the same topologies.
-    ///
-    /// # Errors
-    /// The reason why there is no result.
-    fn execute(&self, request: &[u8]) -> Result<Vec<u8>, String>;
-
-    /// Whether that process may build the topology with other parameters, as a property test can.
-    fn may_differ(&self) -> bool;
-}
 
 #[derive(Encode, Decode)]
 struct Request {

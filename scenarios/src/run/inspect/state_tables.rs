@@ -4,20 +4,9 @@ use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 
 use crate::checkers::delivery_guarantee::Recovery;
-use crate::outcome::rows::SinkRows;
+use crate::outcome::rows::{ComponentTable, SinkRows};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::savepoint::state_match::key_fields;
-
-/// The state of a component: a row for each key.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ComponentTable {
-    /// Name of the component.
-    pub name: String,
-    /// Names of the columns: those of the key, then those of the states.
-    pub columns: Vec<String>,
-    /// The rows, in the order of their keys.
-    pub rows: Vec<Vec<Value>>,
-}
 
 /// The state of all components, if there are checkpoints, and the changes that sinks made visible.
 pub type TablesAndRows = (Option<Vec<ComponentTable>>, Vec<SinkRows>);

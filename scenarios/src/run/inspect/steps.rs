@@ -2,6 +2,7 @@
 //! of the clock.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::component::Record;
@@ -13,6 +14,7 @@ use stormglass_api::time::source_watermarks::SourceProgress;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
+use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::Skipped;
@@ -93,7 +95,8 @@ impl<'a> Schedule<'a> {
 
     /// Returns the step that moves the clock to the arrival of a record.
     pub(super) fn before(&mut self, read: &Read<'_>) -> Step {
-        self.now = (read.at.nanos() / 1_000_000) as i64;
+        let epoch = self.setup.scenario.clock_epoch();
+        self.now = (epoch + read.at.since(Instant::ZERO)).as_millis();
         Step::Clock { millis: self.now }
     }
 
@@ -116,6 +119,37 @@ impl<'a> Schedule<'a> {
         });
         watermarks.chain([Step::Clock { millis: self.now + LAST_TIMERS }]).collect()
     }
+}
+
+/// Returns the rows of a sink for one of the [`orders_of_records`], if the job can be executed.
+/// Records take `slowdown` times as long to arrive.
+pub(crate) fn rows_of(
+    setup: &Setup,
+    sink: &Component,
+    order: usize,
+    slowdown: u64,
+) -> Option<Vec<PublishedRow>> {
+    let topology = &*setup.topology;
+    check_runs_alone(topology).ok().filter(|()| setup.host.is_none())?;
+    let mut records = orders_of_records(topology, &setup.log).into_iter().nth(order)?;
+    records.iter_mut().for_each(|read| read.at = Instant(read.at.nanos() * slowdown));
+    let index = topology.sinks().position(|other| other.id == sink.id)?;
+    let (mut job, mut schedule) = (TopologyHarness::new(topology), Schedule::new(setup, &records));
+    let mut rows = Vec::new();
+    let mut execute = |step: &Step, job: &mut TopologyHarness| {
+        step.execute(job).ok().map(|mut published| rows.append(&mut published[index]))
+    };
+    for read in &records {
+        execute(&schedule.before(read), &mut job)?;
+        execute(&read.step(), &mut job)?;
+        if let Some(watermark) = schedule.after(read, &job) {
+            execute(&watermark, &mut job)?;
+        }
+    }
+    schedule.end(&job).iter().try_for_each(|step| execute(step, &mut job))?;
+    let fields: Arc<[RowField]> = RowField::for_input(topology, &sink.inputs[0]).into();
+    let row = |values: Vec<Value>| PublishedRow { values: values.into(), fields: fields.clone() };
+    Some(rows.into_iter().map(|values| row(values).with_json_members()).collect())
 }
 
 /// A record, and where and when it is read.

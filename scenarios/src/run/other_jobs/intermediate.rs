@@ -1,13 +1,14 @@
 //! Intermediate topics: those that one `INSERT` of a SQL script writes and another reads. They are
 //! filled before the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_api::component::Record;
 use stormglass_api::log::InputLog;
+use stormglass_api::value::Value;
 use stormglass_format::scenario::{Scenario, TableOrigin};
-use stormglass_reference_sql::written_records;
+use stormglass_reference_sql::{final_rows, written_records};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::TableDescription;
@@ -86,7 +87,17 @@ pub(super) fn part_of(scenario: &Scenario, all: &Scenario, log: &InputLog) -> In
 }
 
 /// Fills the topics that inserts write. `epoch` is the time since 1970 at which the run starts.
-pub(super) fn fill(scenario: &Scenario, mut log: InputLog, epoch: Span) -> InputLog {
+pub(super) fn fill(scenario: &Scenario, log: InputLog, epoch: Span) -> InputLog {
+    fill_repeating(scenario, log, epoch, None)
+}
+
+/// As [`fill`]. In the storage that is `repeated`, each third record arrives twice.
+pub(crate) fn fill_repeating(
+    scenario: &Scenario,
+    mut log: InputLog,
+    epoch: Span,
+    repeated: Option<&str>,
+) -> InputLog {
     let Some(script) = scenario.origin.script().map(|parsed| parsed.script()) else { return log };
     if script.intermediate_storages.is_empty() {
         return log;
@@ -97,8 +108,25 @@ pub(super) fn fill(scenario: &Scenario, mut log: InputLog, epoch: Span) -> Input
             continue;
         };
         let records_of = |table: &TableDescription| topics[&*table.storage].records(&log);
-        let records = written_records(script, topic.table, &records_of, epoch);
+        let mut records = written_records(script, topic.table, &records_of, epoch);
+        if repeated == Some(storage) {
+            records.extend(Vec::from_iter(records.iter().step_by(3).cloned()));
+            records.sort_by_key(|record| record.arrival);
+        }
         log = topic.replace(&log, records);
     }
     log
+}
+
+/// Returns the distinct final rows of a script's sink for the records of a log.
+pub(crate) fn rows_of(
+    scenario: &Scenario,
+    sink: &str,
+    log: &InputLog,
+    epoch: Span,
+) -> BTreeSet<Vec<Value>> {
+    let topics = topics(scenario);
+    let records_of = |table: &TableDescription| topics[&*table.storage].records(log);
+    let script = scenario.origin.script().and_then(|parsed| parsed.script().only(sink));
+    script.map(|script| final_rows(&script, &records_of, epoch)).unwrap_or_default()
 }

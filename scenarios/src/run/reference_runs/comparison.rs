@@ -7,8 +7,7 @@
 //! which can explain a part of it.
 
 use stormglass_api::ids::Partition;
-use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
-use stormglass_format::allowance::Concern;
+use stormglass_api::topology::{Component, ComponentKind, Delivery};
 use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::Guarantee;
@@ -17,17 +16,26 @@ use stormglass_reference_sql::batch_result::{OpenCause, OpenPart};
 use stormglass_runner::difference::RowDifference;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
-use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation, reaches};
 
 use super::fault_free::{FaultFreeRun, RunsOfJob, Schedule};
-use super::stable_rows::{SEEDS, StableTable, are_close};
+use super::running_totals::TotalingBolt;
+use super::stable_rows::{SEEDS, StableTable};
 use crate::outcome::RunOutcome;
 use crate::outcome::assumptions::Assumed;
 use crate::outcome::record_outcomes::{Acceptance, OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::outcome::results::DeviationCause;
 use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::run::inspect::fields;
+use crate::run::inspect::{fields, steps};
 use crate::run::{ComponentTable, RecordOptions, Run, Setup};
+
+/// Runs without faults disagree on a few rows if that is at most one in this many.
+const ROWS_PER_NOISY_ROW: u64 = 10;
+/// A run with faults may then differ in this many times as many rows.
+const NOISE_FACTOR: usize = 3;
+
+/// Records arrive this many times as slowly to show whether a job reads the clock.
+const SLOWDOWN: u64 = 1_000;
 
 /// The comparison of one sink.
 struct SinkComparison<'a> {
@@ -85,6 +93,12 @@ impl Run {
                 states: states.as_deref(),
             };
             let result = comparison.compare();
+            // The report on a script counts its open cells, and its text shows those of a function.
+            let is_race =
+                |part: &OpenPart| can_change(part.cause) && part.cause != OpenCause::Clock;
+            let is_surprising = !origin.topology.is_sql()
+                || has_own_rows(origin, &comparison.upstream)
+                    && openings(outcome, sink).iter().any(is_race);
             let cause = result.as_ref().ok().filter(|(_, difference)| !difference.is_empty());
             let cause = cause.map(|_| comparison.cause());
             let result = result.map(|(stable, difference)| {
@@ -92,8 +106,7 @@ impl Run {
                     let difference = difference.map(PublishedRow::json);
                     report(origin, outcome, rule, &sink.name, stable.len(), difference, cause);
                 }
-                // The report on a script already counts the cells that are open.
-                if !stable.left_out.is_empty() && !origin.topology.is_sql() {
+                if !stable.left_out.is_empty() && is_surprising {
                     outcome.assume(Assumed::Volatile { sink: stable.sink, parts: stable.left_out });
                 }
             });
@@ -139,7 +152,10 @@ fn is_open<'a>(
 ) -> bool {
     if origin.scenario.hosting() == Hosting::Job {
         // The host has compared the rows, and found that they differ because of the clock.
-        let is_own = |assumed: &Assumed| matches!(assumed, Assumed::OpenRows { sink: name, .. } if *name == sink.name);
+        let is_own = |assumed: &Assumed| match assumed {
+            Assumed::OpenRows { sink: name, .. } => *name == sink.name,
+            _ => false,
+        };
         return outcome.assumptions.iter().any(is_own);
     }
     if !origin.topology.is_sql() {
@@ -164,7 +180,7 @@ const fn can_change(cause: OpenCause) -> bool {
     !matches!(cause, OpenCause::Rounding | OpenCause::Random)
 }
 
-fn openings<'a>(outcome: &'a RunOutcome, sink: &Component) -> &'a [OpenPart] {
+pub(super) fn openings<'a>(outcome: &'a RunOutcome, sink: &Component) -> &'a [OpenPart] {
     let result = outcome.results.iter().find(|result| result.sink == sink.name);
     result.map_or(&[], |result| &result.openings)
 }
@@ -186,6 +202,7 @@ impl SinkComparison<'_> {
         let first = self.first.rows.iter().find(|rows| rows.sink == self.sink.name);
         let mut stable = StableTable::new(first.expect("the job is the same"));
         self.leave_out_open_columns(&mut stable)?;
+        let whole = stable.clone();
         let [second_seed, other_seeds @ ..] = SEEDS;
         let own_seed = self.runs.setup.plan.seed;
         let lessons: [&dyn Fn(&mut StableTable); 5] = [
@@ -202,10 +219,21 @@ impl SinkComparison<'_> {
                 break;
             }
             learn(&mut stable);
-            if stable.is_unstable {
-                return Err(Skipped::UnstableRows);
-            }
-            difference = self.forbidden(stable.difference(&found));
+            difference = if stable.is_unstable {
+                RowDifference::default()
+            } else {
+                self.forbidden(stable.difference(&found))
+            };
+        }
+        let has_learned = stable.is_unstable || stable.left_out != whole.left_out;
+        if difference.is_empty() && has_learned {
+            difference = self.difference_beyond_noise(whole, &found);
+        }
+        if difference.is_empty() && stable.is_unstable {
+            return Err(Skipped::UnstableRows);
+        }
+        if difference.is_empty() {
+            difference = self.difference_of_last_values(&stable);
         }
         Ok((stable, difference))
     }
@@ -239,7 +267,8 @@ impl SinkComparison<'_> {
         result.and_then(|result| result.gap.clone()).map_or(Ok(()), Err)
     }
 
-    /// Leaves out the columns of a query that depend on rounding, or on the order of generated rows.
+    /// Leaves out the columns of a query that depend on rounding, or on the order of generated
+    /// rows.
     fn leave_out_open_columns(&self, stable: &mut StableTable) -> Result<(), Skipped> {
         let has_own_rows = has_own_rows(self.runs.setup, &self.upstream);
         for part in openings(self.outcome, self.sink) {
@@ -262,23 +291,69 @@ impl SinkComparison<'_> {
         Ok(())
     }
 
-    /// Leaves out running totals. Their intermediate values follow the order of the records, so
-    /// only the final state of their bolt must be the same.
+    /// Leaves out running totals, unless the faults have changed the final state of their bolt.
     fn leave_out_running_totals(&self, stable: &mut StableTable) {
-        let topology = &self.runs.setup.topology;
-        for bolt in last_stateful_bolts(topology, self.sink) {
-            let mut ttls = bolt.cells.iter().filter_map(|cell| cell.ttl).peekable();
-            // State with a time to live has the times of its updates.
-            let has_times = ttls.peek().is_some();
-            let can_expire = ttls.any(|ttl| Instant::ZERO + ttl.after <= self.outcome.ended);
-            let [ours, theirs] = [self.states, self.first.states.as_deref()]
-                .map(|tables| tables?.iter().find(|table| table.name == bolt.name));
-            let is_timeless =
-                bolt.timing.timer_slot.is_none() && bolt.tick.is_none() && !can_expire;
-            if is_timeless && !bolt.is_hosted() && (has_times || have_same_rows(ours, theirs)) {
-                stable.learn_from_repeats(&self.runs.get(Schedule::Twice(bolt.id)));
+        for bolt in TotalingBolt::all_before(self.runs, self.sink) {
+            if bolt.is_timeless(self.outcome.ended)
+                && (bolt.has_same_state(self.states) || bolt.has_volatile_state())
+            {
+                bolt.leave_out_totals(stable, &self.rows.added_rows());
             }
         }
+    }
+
+    /// If runs without faults disagree on only a few rows, returns a far larger difference. A race
+    /// for those few must not excuse all others.
+    fn difference_beyond_noise(
+        &self,
+        mut table: StableTable,
+        found: &[PublishedRow],
+    ) -> RowDifference<PublishedRow> {
+        let size =
+            |rows: &RowDifference<PublishedRow>| rows.missing.len().max(rows.surplus().count());
+        let noise = |table: &StableTable, seed| {
+            size(&table.difference(&self.runs.get(Schedule::Seed(seed)).table(&table.sink)))
+        };
+        self.leave_out_running_totals(&mut table);
+        if self.forbidden(table.difference(found)).is_empty() {
+            return RowDifference::default();
+        }
+        table.learn_from_clock(self.runs);
+        let most = SEEDS.iter().map(|seed| noise(&table, *seed)).max().unwrap_or(0);
+        let difference = self.forbidden(table.difference(found));
+        let is_quiet = most as u64 * ROWS_PER_NOISY_ROW <= table.len();
+        if is_quiet && size(&difference) > NOISE_FACTOR * (most + 1) {
+            difference
+        } else {
+            RowDifference::default()
+        }
+    }
+
+    /// Compares the last values of the fields that are left out, if a bolt ends with other state.
+    fn difference_of_last_values(&self, stable: &StableTable) -> RowDifference<PublishedRow> {
+        let (mut difference, rows) = (RowDifference::default(), self.rows.added_rows());
+        let is_query = self.runs.setup.topology.is_sql();
+        let may_lose = self.runs.setup.scenario.guarantee == Guarantee::AtMostOnce;
+        if stable.left_out.is_empty() || is_query || may_lose {
+            return difference;
+        }
+        let bolts = TotalingBolt::all_before(self.runs, self.sink);
+        for bolt in bolts.iter().filter(|bolt| !bolt.has_same_state(self.states)) {
+            for name in &stable.left_out {
+                let unreached = bolt.unreached(name, &rows);
+                if unreached.is_empty() || bolt.last_values(name).is_empty() {
+                    continue;
+                }
+                let key = |row: &PublishedRow| row.values[..row.values.len() - 1].to_vec();
+                let is_wrong =
+                    |row: &PublishedRow| unreached.iter().any(|due| key(due) == key(row));
+                difference
+                    .unexpected
+                    .extend(bolt.last_rows(&rows, name).into_iter().filter(is_wrong));
+                difference.missing.extend(unreached);
+            }
+        }
+        difference
     }
 
     /// Removes the differences that the guarantee permits.
@@ -329,29 +404,36 @@ impl SinkComparison<'_> {
             (_, Some(Component { name, .. })) => format!(
                 "{name} has timers on the wall clock, which goes on while a recovery delays records"
             ),
-            _ => "a bolt before it reads the clock, or relies on an order of records from several \
-                  partitions or tasks, which a recovery changes"
-                .into(),
+            _ => self.clock_or_order(),
         };
         (OutcomeRule::Timing, cause)
     }
-}
 
-/// Returns the bolts with state whose tuples reach a component only through bolts without.
-fn last_stateful_bolts<'a>(topology: &'a Topology, to: &Component) -> Vec<&'a Component> {
-    let mut bolts = Vec::new();
-    for from in to.inputs.iter().map(|input| topology.component(input.from)) {
-        match from.kind {
-            ComponentKind::Bolt(_) if from.has_state() => bolts.push(from),
-            _ => bolts.extend(last_stateful_bolts(topology, from)),
+    fn clock_or_order(&self) -> String {
+        let setup = self.runs.setup;
+        let names = |bolts: Vec<&Component>| {
+            let names = Vec::from_iter(bolts.iter().map(|bolt| bolt.name.as_str()));
+            if names.is_empty() { "the job".into() } else { names.join(" or ") }
+        };
+        let order = "relies on an order of records from several partitions or tasks, which a \
+                     recovery changes";
+        let mut bolts = self.upstream.clone();
+        bolts.retain(|bolt| matches!(bolt.kind, ComponentKind::Bolt(_)));
+        let [on_time, slow] = [1, SLOWDOWN].map(|pace| steps::rows_of(setup, self.sink, 0, pace));
+        match on_time.zip(slow).map(|(on_time, slow)| on_time != slow) {
+            Some(true) => {
+                format!(
+                    "{} reads the clock, which goes on while a recovery delays records",
+                    names(bolts)
+                )
+            }
+            Some(false) => {
+                bolts.retain(|bolt| bolt.has_state());
+                format!("{} {order}", names(bolts))
+            }
+            None => format!("{} reads the clock, or {order}", names(bolts)),
         }
     }
-    bolts
-}
-
-/// Whether two final states are equal, apart from the rounding of floats, or are unknown.
-fn have_same_rows(one: Option<&ComponentTable>, other: Option<&ComponentTable>) -> bool {
-    one.zip(other).is_none_or(|(one, other)| are_close(&one.rows.concat(), &other.rows.concat()))
 }
 
 /// Records the wrong rows of a sink under a rule, with a hazard unless that is accepted.
@@ -366,8 +448,9 @@ pub(in super::super) fn report(
 ) {
     let allowed = &setup.scenario.allow_hazards;
     let accepts_ttl = outcome.warnings.iter().any(|warning| {
-        warning.allowance() == Some(Concern::RecoveryOutlastsTtl.name())
-            && warning.is_allowed(allowed)
+        let Warning::RecoveryOutlastsTtl { bolt, .. } = warning else { return false };
+        let to = setup.topology.find(sink).expect("the job has its sink");
+        warning.is_allowed(allowed) && reaches(&setup.topology, &bolt.0, to)
     });
     let accepted = match rule {
         OutcomeRule::Timing => accepts_ttl.then_some(Acceptance::Allowed),

@@ -2,11 +2,10 @@
 //!
 //! A result depends only on the job, its input and the schedule, so keeping it changes no verdict.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError};
 
 use stormglass_api::component::{Bolt, BoltContext, LookupRequest, Outcome};
-use stormglass_api::ids::{ComponentId, TaskId};
+use stormglass_api::ids::TaskId;
 use stormglass_api::topology::ComponentKind;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
@@ -15,48 +14,15 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::Invariant;
 
-use crate::outcome::record_outcomes::RecordOutcome;
-use crate::outcome::results::ResultFacts;
+pub use self::results::FaultFreeRuns;
+pub(super) use self::results::{FaultFreeRun, Schedule};
 use crate::outcome::rows::{RowRecording, SinkRows};
-use crate::run::{ComponentTable, Run, Setup};
+use crate::run::{Run, Setup};
+
+pub(crate) mod results;
 
 /// Number of results that are kept. One job needs about ten.
 const MAX_KEPT: usize = 24;
-
-/// The way in which one run without faults differs from the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Schedule {
-    /// The delays of messages, the placement of tasks and the random numbers of this seed.
-    Seed(u64),
-    /// The first seed, this many days later. Windows of processing time have the same records.
-    DaysLater(u64),
-    /// The first seed, with a bolt that executes each tuple twice.
-    Twice(ComponentId),
-}
-
-impl Schedule {
-    /// The schedule with whose rows all others are compared.
-    pub(super) const FIRST: Schedule = Schedule::Seed(0);
-}
-
-/// The result of a run without faults.
-#[derive(Debug)]
-pub(super) struct FaultFreeRun {
-    /// Whether the job has finished, with at most hazards.
-    pub(super) is_comparable: bool,
-    /// The changes of each sink, with the members of JSON objects as fields.
-    pub(super) rows: Vec<SinkRows>,
-    /// The final keyed state, if the job has checkpoints.
-    pub(super) states: Option<Vec<ComponentTable>>,
-    pub(super) harms: Vec<RecordOutcome>,
-    pub(super) results: Vec<ResultFacts>,
-}
-
-/// The latest runs without faults of the jobs of one registry. A registry that has this as a host
-/// compares the rows of the user's jobs with such runs.
-#[derive(Debug, Default)]
-#[expect(clippy::disallowed_types, reason = "the seeds of a campaign run in parallel")]
-pub struct FaultFreeRuns(std::sync::Mutex<VecDeque<(u64, Schedule, Arc<FaultFreeRun>)>>);
 
 /// The runs without faults of one job and input.
 pub(super) struct RunsOfJob<'a> {
@@ -110,7 +76,7 @@ fn run(origin: &Setup, schedule: Schedule) -> FaultFreeRun {
     scenario.reference_runs = false;
     match schedule {
         Schedule::Seed(seed) => setup.plan.seed = seed,
-        Schedule::DaysLater(days) => scenario.clock_shift = Span::hours(24 * days),
+        Schedule::DaysLater(days) => scenario.clock_shift += Span::hours(24 * days),
         Schedule::Twice(id) => {
             if let ComponentKind::Bolt(bolt) = &setup.topology.component(id).kind {
                 let twice = Box::new(Twice(bolt.clone()));

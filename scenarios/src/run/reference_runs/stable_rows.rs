@@ -6,13 +6,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_runner::difference::RowDifference;
+use stormglass_sim::time::Instant;
 
 use super::fault_free::{FaultFreeRun, RunsOfJob, Schedule};
+use super::running_totals::TotalingBolt;
 use crate::outcome::rows::SinkRows;
 use crate::run::Setup;
+use crate::run::inspect::steps;
 
 /// The further seeds from which the stable fields are learned.
 pub(super) const SEEDS: [u64; 3] = [1, 2, 3];
@@ -28,6 +32,8 @@ pub struct StableTable {
     pub is_unstable: bool,
     /// The names of the fields that are left out.
     pub left_out: Vec<String>,
+    /// For those that are running totals: each key with its last value. Only snapshots learn them.
+    pub last_values: Vec<PublishedRow>,
     /// The other fields.
     fields: Arc<[RowField]>,
     /// The rows of the first run, with all fields.
@@ -35,8 +41,12 @@ pub struct StableTable {
 }
 
 impl FaultFreeRun {
-    fn table(&self, sink: &str) -> Vec<PublishedRow> {
+    pub(super) fn table(&self, sink: &str) -> Vec<PublishedRow> {
         self.rows.iter().find(|rows| rows.sink == sink).map_or(Vec::new(), SinkRows::table)
+    }
+
+    pub(super) fn added_rows(&self, sink: &str) -> Vec<PublishedRow> {
+        self.rows.iter().find(|rows| rows.sink == sink).map_or(Vec::new(), SinkRows::added_rows)
     }
 }
 
@@ -46,7 +56,14 @@ impl StableTable {
         let rows = sink.table();
         let fields = if rows.is_empty() { sink.fields.clone() } else { RowField::union(&rows) };
         let sink = sink.sink.clone();
-        StableTable { sink, is_unstable: false, left_out: Vec::new(), fields: fields.into(), rows }
+        StableTable {
+            sink,
+            is_unstable: false,
+            left_out: Vec::new(),
+            last_values: Vec::new(),
+            fields: fields.into(),
+            rows,
+        }
     }
 
     /// Returns the rows without the fields that are left out, sorted.
@@ -75,7 +92,9 @@ impl StableTable {
         if self.rows == found {
             return RowDifference::default();
         }
-        let compared = |row: &PublishedRow| row.with_fields(&self.fields).values;
+        // A member of a JSON object can appear only after a fault.
+        let fields = self.fields.iter().cloned().chain(self.new_fields(found)).collect();
+        let compared = |row: &PublishedRow| row.with_fields(&fields).values;
         let mut difference = RowDifference::between(&self.rows, found, |row| compared(row));
         let mut surplus = Vec::from_iter(difference.surplus().map(|row| compared(row)));
         surplus.sort();
@@ -99,6 +118,8 @@ impl StableTable {
             self.is_unstable = true;
             return;
         }
+        let new_fields = self.new_fields(&rows);
+        self.left_out.extend(new_fields.into_iter().map(|field| field.name));
         for name in self.names() {
             let [mut ours, mut theirs] =
                 [&self.rows, &rows].map(|rows| Vec::from_iter(column(rows, &name)));
@@ -141,24 +162,48 @@ impl StableTable {
         copies.iter().for_each(|name| self.leave_out(name));
     }
 
-    /// Leaves out the fields that get new values if a bolt executes each tuple twice, as a running
-    /// total does.
-    pub(super) fn learn_from_repeats(&mut self, repeated: &FaultFreeRun) {
-        let rows = repeated.table(&self.sink);
-        for name in self.names() {
-            let known = BTreeSet::from_iter(column(&self.rows, &name));
-            if column(&rows, &name).any(|value| !known.contains(&value)) {
-                self.leave_out(&name);
+    /// Leaves out the running totals that another order of partitions changes, and keeps their last
+    /// values. Whether a few seeds reorder records depends on the number of tasks.
+    fn learn_running_totals(&mut self, runs: &RunsOfJob<'_>, sink: &Component) {
+        let setup = runs.setup;
+        let orders = [0, 1].map(|order| steps::rows_of(setup, sink, order, 1));
+        let reordered = match orders {
+            [Some(first), Some(second)] if self.difference(&first).is_empty() => Some(second),
+            _ => None,
+        };
+        for bolt in TotalingBolt::all_before(runs, sink) {
+            if let Some(rows) = reordered.as_ref().filter(|rows| rows.len() == self.rows.len())
+                && !self.difference(rows).is_empty()
+                && bolt.is_timeless(Instant::ZERO + setup.input_duration())
+            {
+                bolt.leave_out_totals(self, rows);
+            }
+            for name in &self.left_out {
+                if reordered.as_ref().is_none_or(|rows| bolt.unreached(name, rows).is_empty()) {
+                    self.last_values.extend(bolt.last_values(name));
+                }
             }
         }
+        self.left_out.sort();
+        self.last_values.sort_by_cached_key(PublishedRow::json);
     }
 
-    fn names(&self) -> Vec<String> {
+    /// Returns the fields of other rows that the first run lacks.
+    fn new_fields(&self, rows: &[PublishedRow]) -> Vec<RowField> {
+        let (mut fields, names) = (RowField::union(rows), self.names());
+        fields.retain(|field| !names.contains(&field.name) && !self.left_out.contains(&field.name));
+        fields
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
         self.fields.iter().map(|field| field.name.clone()).collect()
     }
 }
 
-fn column<'a>(rows: &'a [PublishedRow], name: &'a str) -> impl Iterator<Item = Value> + 'a {
+pub(super) fn column<'a>(
+    rows: &'a [PublishedRow],
+    name: &'a str,
+) -> impl Iterator<Item = Value> + 'a {
     rows.iter().map(move |row| row.get(name).cloned().unwrap_or(Value::Null))
 }
 
@@ -189,6 +234,9 @@ impl Setup {
             if !is_exact {
                 SEEDS.iter().for_each(|seed| table.learn_from_seed(&runs, *seed));
                 table.learn_from_clock(&runs);
+            }
+            if let Some(sink) = self.topology.find(&sink.sink).filter(|_| !self.topology.is_sql()) {
+                table.learn_running_totals(&runs, sink);
             }
             table
         };

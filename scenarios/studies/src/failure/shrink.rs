@@ -171,7 +171,9 @@ pub fn shrink(
     let size = PlanSize::from_setup(&setup);
     // A planted bug is removed as a whole, which the test above covers.
     if !runner.must_pass_without_bugs {
-        runner.known_findings = Some(findings_of(&outcome, &setup.topology));
+        let mut known = findings_of(&outcome, &setup.topology);
+        known.extend(findings_in_run(setup.without_faults()).into_iter().flatten());
+        runner.known_findings = Some(known);
     }
     runner.max_size = Some(size);
     // If the case was shrunk before, keep its original size and add up the runs.
@@ -231,6 +233,14 @@ fn findings_of(outcome: &RunOutcome, topology: &Topology) -> BTreeSet<String> {
     let reasons = outcome.findings.inconclusive_reasons.iter();
     let reasons = reasons.filter(|reason| reason.cause != Cause::Vacuous);
     failures.chain(refused).chain(reasons.map(|reason| reason.why.name().into())).collect()
+}
+
+/// Returns the [`findings_of`] a run; `None` if it panics.
+fn findings_in_run(setup: Setup) -> Option<BTreeSet<String>> {
+    let topology = Arc::clone(&setup.topology);
+    let setup = setup.recording(|record| record.skips_repetitions = true);
+    let outcome = catch_unwind(AssertUnwindSafe(|| setup.run())).ok()?;
+    Some(findings_of(&outcome, &topology))
 }
 
 /// Input of a run that may reproduce the failure.
@@ -316,10 +326,10 @@ impl CandidateRunner<'_> {
 
     fn has_new_finding(&self, setup: Setup) -> bool {
         let Some(known) = &self.known_findings else { return false };
-        let topology = Arc::clone(&setup.topology);
-        let setup = setup.recording(|record| record.skips_repetitions = true);
-        let outcome = catch_unwind(AssertUnwindSafe(|| setup.run()));
-        !outcome.is_ok_and(|outcome| findings_of(&outcome, &topology).is_subset(known))
+        // The oracle stops at a violation, so only the run without faults shows what comes after.
+        let fault_free = (!setup.plan.faults.is_empty()).then(|| setup.clone().without_faults());
+        let mut runs = [setup].into_iter().chain(fault_free);
+        runs.any(|setup| !findings_in_run(setup).is_some_and(|found| found.is_subset(known)))
     }
 
     fn run(&self, candidate: &Candidate) -> Option<RunOutcome> {

@@ -73,7 +73,7 @@ fn place(subject: &Subject, finding: &Finding) -> String {
 }
 
 /// Whether `to` is the component named `from`, or downstream of it.
-fn reaches(topology: &Topology, from: &str, to: &Component) -> bool {
+pub fn reaches(topology: &Topology, from: &str, to: &Component) -> bool {
     to.name == from
         || to.inputs.iter().any(|input| reaches(topology, from, topology.component(input.from)))
 }

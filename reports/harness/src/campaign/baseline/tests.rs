@@ -7,10 +7,10 @@ use super::*;
 fn an_update_changes_only_the_lines_of_its_job() {
     let text = "# version 2\n**/job: a # why\nb/job.sql: c\n**/job: c\n";
     let names = ["a/job.sql".into(), "**/job".into()];
-    let seen = [("a".into(), "missing varying".parse().ok()), ("d".into(), None)].into();
+    let seen = [("a".into(), "missing up-to-3".parse().ok()), ("d".into(), None)].into();
     assert_eq!(
         updated(text, &names, &seen, &["c".into()]),
-        "# version 2\na/job.sql: a | rows: missing varying # why\nb/job.sql: c\na/job.sql: d\n"
+        "# version 2\na/job.sql: a | rows: missing up-to-3 # why\nb/job.sql: c\na/job.sql: d\n"
     );
 }
 

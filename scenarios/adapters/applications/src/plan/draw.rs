@@ -35,6 +35,8 @@ const DRAWN: [(FaultKind, &str); 9] = [
 /// Consecutive seeds cycle through this many leading entries of `DRAWN` for their first fault.
 const ENUMERATED_KINDS: usize = 4;
 const FAULTS_PER_SEED: u64 = 3;
+/// The shortest time over which faults are spread.
+const MIN_WINDOW: Span = Span::millis(10);
 /// One in this many seeds gets all its input at once.
 const BURST_ODDS: u64 = 6;
 /// Under exactly-once, one in this many seeds has aborted transactions in its input.
@@ -70,11 +72,12 @@ impl ApplicationPlan {
     /// Draws the arrival and the faults for the plan's seed.
     pub(crate) fn draw(mut self, job: &ApplicationJob, baseline: &ApplicationOutcome) -> Self {
         let mut random = RandomStream::new(self.seed, &[1]);
-        let is_burst = random.below(BURST_ODDS) == 0 && !self.is_in_step && !job.only_produces();
-        // A burst is over after a few requests.
-        let busy = if is_burst { Some(Span::ZERO) } else { baseline.busy_time() };
+        let mut is_burst =
+            random.below(BURST_ODDS) == 0 && !self.is_in_step && !job.only_produces();
         let input = self.input_time(job);
-        let window = busy.unwrap_or(input).clamp(Span::millis(10), input);
+        let busy = baseline.busy_time().unwrap_or(input).clamp(MIN_WINDOW, input);
+        // A burst is over after a few requests.
+        let window = if is_burst { MIN_WINDOW } else { busy };
         self.faults = instance_faults(self.seed, job, baseline, window, &mut random);
         let is_orderly = self.faults[0].command == STOP;
         if let Some(mut fault) = kafka_fault(self.seed, job, baseline, is_orderly, &mut random) {
@@ -95,6 +98,10 @@ impl ApplicationPlan {
                 (self.faults[0].at, up_to(&mut random, job.timing().outage));
             self.faults.push(fault);
         }
+        if !baseline.has_transactions() && self.faults.iter().any(|fault| fault.command == REJECT) {
+            is_burst = false;
+            reject_first(&mut self.faults, busy, &mut random);
+        }
         for fault in self.faults.iter_mut().filter(|fault| is_burst && fault.point.is_some()) {
             fault.at = Instant::ZERO;
         }
@@ -106,6 +113,15 @@ impl ApplicationPlan {
         self.has_aborted_input |=
             job.has_input() && is_exact && self.seed % ABORTED_INPUT_PERIOD == 2;
         ApplicationPlan { arrival: if is_burst { Arrival::Burst } else { Arrival::Even }, ..self }
+    }
+}
+
+/// Moves a rejected write to the start of the `window`, and the other faults to its end. One that
+/// came before the next commit would deliver the record again, and so hide its loss.
+fn reject_first(faults: &mut [ProtocolFault], window: Span, random: &mut RandomStream) {
+    for fault in faults {
+        let earliest = if fault.command == REJECT { Span::ZERO } else { window.scale(3, 4) };
+        fault.at = Instant::ZERO + earliest + up_to(random, window.scale(1, 8));
     }
 }
 

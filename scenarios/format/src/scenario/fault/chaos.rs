@@ -127,7 +127,7 @@ pub enum Generator {
     /// Every action on every role at every event. Each seed tries one combination, and consecutive
     /// seeds enumerate all of them.
     Aimed {},
-    /// Each of the seeds 0 to 5 has a crash at another step of a commit.
+    /// The seeds 0 to 5 each have a crash at a step of a commit.
     CommitSteps {},
     /// Faults at the protocol steps of the systems that the job uses, such as between a write and
     /// its sync in the sink system. Most are followed by a second fault: during recovery from the

@@ -4,11 +4,13 @@
 //! test or command until it has built the same registry, which it recognises by counting. It then
 //! answers one request, and ends.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
 use std::{env, fs, io};
 
 use stormglass_scenarios::run::{NewProcess, memory};
@@ -19,15 +21,21 @@ const REGISTRY: &str = "STORMGLASS_NEW_PROCESS_REGISTRY";
 /// The variable with the folder of the request and the reply.
 const FOLDER: &str = "STORMGLASS_NEW_PROCESS_FOLDER";
 
+/// The time after which a new process counts as hanging.
+const TIME_LIMIT: Duration = Duration::from_mins(2);
+
 thread_local! {
     /// The names of the user's topologies in each registry that this thread has entered.
     static ENTERED: RefCell<Vec<Vec<String>>> = const { RefCell::new(Vec::new()) };
+    /// Whether this thread has made a run that a new process cannot skip.
+    static HAS_RUN: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The way to one registry in a new process.
 #[derive(Debug)]
 struct Restart {
-    arguments: Vec<OsString>,
+    /// `None` on a thread without a name, which no arguments select.
+    arguments: Option<Vec<OsString>>,
     /// The number of the registry among those of its thread, from 0.
     registry: usize,
     may_differ: bool,
@@ -47,7 +55,11 @@ pub(crate) fn enter(registry: Registry) -> Registry {
         entered.push(own_names(&registry));
         entered.len() - 1
     });
-    let Some(wanted) = env::var_os(REGISTRY) else { return with_restart(registry, number, false) };
+    let Some(wanted) = env::var_os(REGISTRY) else {
+        // That run would fill the memory of the new process before it gets here.
+        let first = first_like(&registry).filter(|first| HAS_RUN.get() && *first < number);
+        return with_restart(registry, first.unwrap_or(number), first.is_some());
+    };
     if *wanted == *number.to_string() {
         let folder = PathBuf::from(env::var_os(FOLDER).unwrap_or_default());
         std::process::exit(i32::from(answer(&registry, &folder).is_err()));
@@ -58,11 +70,21 @@ pub(crate) fn enter(registry: Registry) -> Registry {
 /// Lets a new process stop at the first registry with the same names. It would draw other cases of
 /// a property test, and take long to reach a later one.
 pub(crate) fn for_property_test(registry: Registry) -> Registry {
-    let names = own_names(&registry);
-    match ENTERED.with_borrow(|entered| entered.iter().position(|other| *other == names)) {
+    match first_like(&registry) {
         Some(first) if !is_waiting() => with_restart(registry, first, true),
         _ => registry,
     }
+}
+
+/// Notes a run whose result the test needs, so that a new process makes it too.
+pub(crate) fn note_run() {
+    HAS_RUN.set(true);
+}
+
+/// Returns the number of this thread's first registry that has topologies of the same names.
+fn first_like(registry: &Registry) -> Option<usize> {
+    let names = own_names(registry);
+    ENTERED.with_borrow(|entered| entered.iter().position(|other| *other == names))
 }
 
 fn own_names(registry: &Registry) -> Vec<String> {
@@ -71,8 +93,8 @@ fn own_names(registry: &Registry) -> Vec<String> {
 
 fn with_restart(registry: Registry, number: usize, may_differ: bool) -> Registry {
     let arguments = match test_name() {
-        Some(test) => [&test, "--exact", "--include-ignored"].map(OsString::from).into(),
-        None => env::args_os().skip(1).collect(),
+        Some(test) => Some([&test, "--exact", "--include-ignored"].map(OsString::from).into()),
+        None => thread::current().name().map(|_| env::args_os().skip(1).collect()),
     };
     let restart = Restart { arguments, registry: number, may_differ, last: Mutex::default() };
     registry.with_host::<Arc<dyn NewProcess>>(Arc::new(restart))
@@ -80,7 +102,7 @@ fn with_restart(registry: Registry, number: usize, may_differ: bool) -> Registry
 
 /// The test harness names each thread after its test, except when it runs on a single thread.
 pub(crate) fn test_name() -> Option<String> {
-    std::thread::current().name().filter(|name| *name != "main").map(String::from)
+    thread::current().name().filter(|name| *name != "main").map(String::from)
 }
 
 fn answer(registry: &Registry, folder: &Path) -> io::Result<()> {
@@ -94,14 +116,24 @@ impl Restart {
     fn start(&self, request: &[u8]) -> io::Result<Vec<u8>> {
         let folder = tempfile::tempdir()?;
         fs::write(folder.path().join("request"), request)?;
-        Command::new(env::current_exe()?)
-            .args(&self.arguments)
+        let no_name = || io::Error::other("the simulation is not built on the thread of its test");
+        let mut child = Command::new(env::current_exe()?)
+            .args(self.arguments.as_ref().ok_or_else(no_name)?)
             .env(REGISTRY, self.registry.to_string())
             .env(FOLDER, folder.path())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            .status()?;
+            .spawn()?;
+        let deadline = Instant::now() + TIME_LIMIT;
+        while child.try_wait()?.is_none() {
+            if Instant::now() > deadline {
+                child.kill()?;
+                child.wait()?;
+                return Err(io::Error::other("it hangs, perhaps on a lock that the test holds"));
+            }
+            thread::sleep(Duration::from_millis(2));
+        }
         fs::read(folder.path().join("reply")).map_err(|_| {
             let error = fs::read_to_string(folder.path().join("error"));
             io::Error::other(error.unwrap_or("it has ended before it built the topology".into()))
