@@ -14,7 +14,7 @@ fn medium_only_a_new_failure_fails_and_counts() {
     };
     assert_says(&campaign(""), 64, "--update-baseline creates the file");
     assert_says(&campaign("--update-baseline"), 0, "new balances: hazard at balances (ttl)");
-    let known = folder.read("known.txt").replace("(ttl)\n", "(ttl) # issue 7\nother: no-loss\n");
+    let known = format!("{} # issue 7\nother: no-loss\n", folder.read("known.txt").trim_end());
     folder.write("known.txt", &known);
     let ongoing = campaign("--max-fail 1 --junit a.xml");
     assert_says(&ongoing, 0, "3 runs of balances, without faults; 3 with a known failure");
