@@ -320,7 +320,8 @@ impl Simulation {
         let page = result.text + &result.notes;
         let warnings = report.warnings();
         let history = snapshot::history(&report);
-        let (obligations, simulation) = (Obligations::default(), self.clone());
+        let obligations = Obligations::default();
+        let simulation = self.clone();
         Ok(TestRun {
             outcome,
             page,

@@ -108,7 +108,8 @@ impl<'a> Always<'a> {
             }
         }
 
-        let (mut result, mut rows_read) = (RuleResult::NeverEvaluated, 0);
+        let mut result = RuleResult::NeverEvaluated;
+        let mut rows_read = 0;
         for at in commits {
             for (table, visible) in tables.iter_mut().zip(&mut all) {
                 if self.may_read(table.name()) && table.advance(at) {
@@ -183,7 +184,8 @@ impl<'a> Always<'a> {
         };
         let rule = Name(self.name());
         let subject = Subject::Component(rule.clone());
-        let (values, sink) = (values.map(UserText), Name(sink.sink.clone()));
+        let values = values.map(UserText);
+        let sink = Name(sink.sink.clone());
         let finding = Finding::RuleViolated { rule, place, values, lasted: None, sink, commit };
         Violation { subject, finding, at, events: Vec::new() }
     }

@@ -132,7 +132,8 @@ impl<'a> JobInput<'a> {
         let spouts = self.spout_types.iter().filter(|(id, _)| *id == TypeId::of::<T>());
         let spouts = Vec::from_iter(spouts.map(|(_, name)| name));
         let [spout] = spouts[..] else {
-            let (count, record) = (spouts.len(), type_name::<T>());
+            let count = spouts.len();
+            let record = type_name::<T>();
             panic!("{count} spouts read a `{record}`; name one with `of_spout`")
         };
         self.of_spout(spout)

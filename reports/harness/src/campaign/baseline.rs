@@ -64,7 +64,8 @@ fn read_text(path: &Path) -> Result<String, String> {
     let migrated = stored::migrate_baseline(&text);
     let migrated = migrated.map_err(|why| format!("{}: {why}", path.display()))?;
     for (number, line) in (1..).zip(text.lines()) {
-        let (place, failure) = (format!("{}:{number}", path.display()), entry(line));
+        let place = format!("{}:{number}", path.display());
+        let failure = entry(line);
         if !failure.is_empty() && !failure.contains(": ") {
             let help = "write JOB: SIGNATURE, as --update-baseline does";
             return Err(format!("{place}: `{failure}` is not a failure\nhelp: {help}"));

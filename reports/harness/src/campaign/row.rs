@@ -81,11 +81,11 @@ pub struct RunFailure {
 #[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "cli", serde(rename_all = "kebab-case"))]
 pub enum Anomaly {
-    /// The sink lacks it.
+    /// An expected row that the sink lacks.
     Missing,
-    /// It was not expected.
+    /// A row that was not expected.
     Changed,
-    /// It is a duplicate.
+    /// A duplicate of an expected row.
     Repeated,
 }
 

@@ -26,7 +26,8 @@ impl<'a> TopicTable<'a> {
     /// Returns the table that reads the topic whose settings are under `key`.
     pub(super) fn at(scenario: &'a Scenario, key: &str) -> Option<Self> {
         let script = scenario.origin.script()?;
-        let (facts, stored_rows) = (&scenario.topology.facts, scenario.stored_rows.as_deref());
+        let facts = &scenario.topology.facts;
+        let stored_rows = scenario.stored_rows.as_deref();
         Some(TopicTable { script, table: script.table_at(key)?, facts, stored_rows })
     }
 

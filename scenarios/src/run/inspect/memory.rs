@@ -90,7 +90,8 @@ impl Segment {
     }
 
     fn execute(&self, topology: &Topology) -> SegmentResult {
-        let (mut job, mut result) = (self.start(topology), SegmentResult::default());
+        let mut job = self.start(topology);
+        let mut result = SegmentResult::default();
         self.steps.iter().for_each(|step| result.add(step, &mut job));
         result
     }
@@ -127,7 +128,8 @@ pub(crate) fn check(origin: &Setup, outcome: &mut RunOutcome) {
             let bolts = code_before(&origin.topology, sink).join(" or ");
             if must_keep_state {
                 let subject = Subject::Component(component_name(sink));
-                let (sink, bolts) = (component_name(sink), Name(bolts));
+                let sink = component_name(sink);
+                let bolts = Name(bolts);
                 let finding = Finding::RowsDependOnMemory { sink, bolts, difference };
                 outcome.report(Violation {
                     subject,
@@ -189,7 +191,8 @@ fn execute_segments(setup: &Setup) -> Result<(Vec<Segment>, Vec<SegmentResult>),
     let topology = &setup.topology;
     let records = orders_of_records(topology, &setup.log).swap_remove(0);
     let mut schedule = Schedule::new(setup, &records);
-    let (mut segments, mut results) = (Vec::new(), Vec::new());
+    let mut segments = Vec::new();
+    let mut results = Vec::new();
     let mut job = TopologyHarness::new(topology);
     let mut chunks = records.chunks(records.len().div_ceil(SEGMENTS).max(1)).peekable();
     while let Some(chunk) = chunks.next() {

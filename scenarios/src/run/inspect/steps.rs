@@ -134,7 +134,8 @@ pub(crate) fn rows_of(
     let mut records = orders_of_records(topology, &setup.log).into_iter().nth(order)?;
     records.iter_mut().for_each(|read| read.at = Instant(read.at.nanos() * slowdown));
     let index = topology.sinks().position(|other| other.id == sink.id)?;
-    let (mut job, mut schedule) = (TopologyHarness::new(topology), Schedule::new(setup, &records));
+    let mut job = TopologyHarness::new(topology);
+    let mut schedule = Schedule::new(setup, &records);
     let mut rows = Vec::new();
     let mut execute = |step: &Step, job: &mut TopologyHarness| {
         step.execute(job).ok().map(|mut published| rows.append(&mut published[index]))

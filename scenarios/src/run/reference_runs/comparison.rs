@@ -331,7 +331,8 @@ impl SinkComparison<'_> {
 
     /// Compares the last values of the fields that are left out, if a bolt ends with other state.
     fn difference_of_last_values(&self, stable: &StableTable) -> RowDifference<PublishedRow> {
-        let (mut difference, rows) = (RowDifference::default(), self.rows.added_rows());
+        let mut difference = RowDifference::default();
+        let rows = self.rows.added_rows();
         let is_query = self.runs.setup.topology.is_sql();
         let may_lose = self.runs.setup.scenario.guarantee == Guarantee::AtMostOnce;
         if stable.left_out.is_empty() || is_query || may_lose {
@@ -466,7 +467,9 @@ pub(in super::super) fn report(
         ..RecordOutcome::new(rule, OutcomeEffect::Altered, sink, count)
     };
     if !outcome.record_outcomes.add(allowed, wrong_rows) {
-        let (rule, sink, cause) = (Name(rule.name().into()), Name(sink.into()), UserText(cause));
+        let rule = Name(rule.name().into());
+        let sink = Name(sink.into());
+        let cause = UserText(cause);
         let subject = Subject::Component(sink.clone());
         let finding = Finding::FaultsChangeRows { rule, sink, difference, cause };
         let violation = Violation { subject, finding, at: outcome.ended, events: Vec::new() };

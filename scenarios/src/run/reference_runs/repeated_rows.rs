@@ -70,7 +70,8 @@ fn as_json(
     sink: &Component,
     difference: &RowDifference<Vec<Value>>,
 ) -> RowDifference<String> {
-    let (topology, input) = (&setup.topology, &sink.inputs[0]);
+    let topology = &setup.topology;
+    let input = &sink.inputs[0];
     let kind_columns = usize::from(RowField::has_changes(topology, input));
     let fields: Arc<[RowField]> = RowField::for_input(topology, input)[kind_columns..].into();
     difference.map(|row| PublishedRow { values: row[..].into(), fields: fields.clone() }.json())

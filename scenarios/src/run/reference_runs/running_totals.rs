@@ -106,7 +106,8 @@ impl<'a> TotalingBolt<'a> {
     /// Returns the last values of the first run that other rows do not have for their key. Those
     /// need not be the last there, because a shuffle can reorder rows.
     pub(super) fn unreached(&self, name: &str, other: &[PublishedRow]) -> Vec<PublishedRow> {
-        let (series, mut last) = (self.series(other, name), self.last_rows(&self.rows, name));
+        let series = self.series(other, name);
+        let mut last = self.last_rows(&self.rows, name);
         last.retain(|row| {
             let (key, value) = row.values.split_at(self.key.len());
             let mut values = series.get(key).into_iter().flatten();
@@ -177,7 +178,8 @@ fn key_fields(
 
 /// Returns the keys and the contents of a bolt's state.
 fn values_of(bolt: &Component, state: &ComponentTable) -> Vec<Value> {
-    let (cells, mut values) = (cells_of(bolt), Vec::new());
+    let cells = cells_of(bolt);
+    let mut values = Vec::new();
     for row in &state.rows {
         let (key, contents) = row.split_at(row.len() - cells.len());
         values.extend_from_slice(key);
@@ -189,7 +191,8 @@ fn values_of(bolt: &Component, state: &ComponentTable) -> Vec<Value> {
 /// With a time to live, each value of a cell follows the time at which it was written.
 fn without_write_times(cell: &Cell, contents: &Value) -> Value {
     let (Some(_), Value::List(items)) = (cell.ttl, contents) else { return contents.clone() };
-    let (mut items, length) = (items.to_vec(), cell.stride().max(2));
+    let mut items = items.to_vec();
+    let length = cell.stride().max(2);
     items.chunks_exact_mut(length).for_each(|element| element[length - 2] = Value::Null);
     Value::List(items.into())
 }

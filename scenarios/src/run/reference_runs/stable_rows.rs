@@ -190,7 +190,8 @@ impl StableTable {
 
     /// Returns the fields of other rows that the first run lacks.
     fn new_fields(&self, rows: &[PublishedRow]) -> Vec<RowField> {
-        let (mut fields, names) = (RowField::union(rows), self.names());
+        let mut fields = RowField::union(rows);
+        let names = self.names();
         fields.retain(|field| !names.contains(&field.name) && !self.left_out.contains(&field.name));
         fields
     }

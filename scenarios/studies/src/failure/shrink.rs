@@ -389,7 +389,8 @@ impl<'a> Shrinker<'a> {
         // Only an upper limit on failures also applies to any part of the job.
         let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
         let CandidateRunner { has_fixed_rows, reason, .. } = &self.search.failure;
-        let (has_fixed_rows, invariant) = (*has_fixed_rows, reason.invariant);
+        let has_fixed_rows = *has_fixed_rows;
+        let invariant = reason.invariant;
         match invariant {
             Invariant::Threshold => {
                 if limits_failures {

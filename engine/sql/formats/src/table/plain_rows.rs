@@ -24,7 +24,8 @@ impl TableCodec<'_> {
         let mut rows = Vec::new();
         self.0.decode_stored(record, &mut rows).ok()?;
         let [(kind, row)] = &rows[..] else { return None };
-        let (mut columns, mut values) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut values = Vec::new();
         for (column, value) in self.0.description.columns.iter().zip(row) {
             if column.origin == ColumnOrigin::Physical {
                 columns.push(FormatColumn::new(&column.name, column.ty));

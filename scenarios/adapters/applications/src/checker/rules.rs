@@ -87,7 +87,8 @@ impl Reference {
                 });
             }
             changes.sort_by_key(|change| change.at);
-            let (sink, fields) = (table_name(name).into(), RowField::of_records());
+            let sink = table_name(name).into();
+            let fields = RowField::of_records();
             sinks.push(SinkRows { sink, fields, changes, ..SinkRows::default() });
         }
         sinks
@@ -107,7 +108,8 @@ impl Reference {
         if !job.has_rules() {
             return Ok(());
         }
-        let (input, sinks) = (input_tables(job, input), self.visible_rows(run));
+        let input = input_tables(job, input);
+        let sinks = self.visible_rows(run);
         for text in &job.always {
             let rule = Always::Query(SqlRule::new(text));
             match rule.check(&sinks, &input).map_err(|problem| problem.to_string())? {
@@ -121,8 +123,10 @@ impl Reference {
                     else {
                         unreachable!("a rule has this one finding");
                     };
-                    let (rule, sink) = (rule.name(), sink.0);
-                    let (values, lasts) = (values.map(|row| row.0), lasted.is_none());
+                    let rule = rule.name();
+                    let sink = sink.0;
+                    let values = values.map(|row| row.0);
+                    let lasts = lasted.is_none();
                     checks.report(Cause::RuleViolated { rule, sink, values, lasts, commit }, run);
                 }
             }
